@@ -69,6 +69,11 @@ pub(super) fn with_credentials<T: Send>(
     })
 }
 
+/// Calls `work` with the rights of `user`. `None` if this process cannot act as that user.
+pub(crate) fn run_as<T: Send>(user: &User, work: impl FnOnce() -> T + Send) -> Option<T> {
+    with_credentials(Credentials::of(user).ok()?.as_ref(), || Ok(work())).ok()
+}
+
 pub(super) fn find_user(name: &str) -> Result<User, Error> {
     let user = accounts::users().map_err(Error::failed)?.into_iter().find(|user| user.name == name);
     user.ok_or_else(|| Error::failed(format!("/etc/passwd has no user {name}: create it, or correct the config")))

@@ -36,6 +36,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::account::run_as;
 pub(crate) use self::action::{ActionSecrets, notes};
 pub use self::client::Client;
 pub(crate) use self::inspect::{inspect, verify_own_program};

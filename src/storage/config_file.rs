@@ -10,12 +10,13 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
-use picored_core::config::shared::{self, Comparison};
+use picored_core::config::shared::Comparison;
 use picored_core::config::{
     Arguments, Config, ConfigErrors, ConfigFile, DEFAULT_ADMIN_SOCKET, MAX_ARGUMENT_BYTES, MAX_CONFIG_VALUE_LEN,
     MAX_TEXT_LEN, TEMPLATE_KEY,
 };
 
+use super::own_files;
 use crate::sys::small_file;
 
 /// The default for `--config`, and where `picored init` writes the config.
@@ -148,11 +149,10 @@ impl Sources {
         let main = std::path::absolute(&self.paths[0]).unwrap_or_default();
         let mut shared = vec![self.files[0].clone()];
         let mut own = Vec::new();
-        for (path, file) in self.paths.iter().zip(&self.files).skip(1) {
-            let is_own = shared::is_own_drop_in(file) || path.is_symlink();
-            if is_own { own.push(file.clone()) } else { shared.push(file.clone()) }
+        for file in &self.files[1..] {
+            if own_files::is_own_drop_in(&main, file) { own.push(file.clone()) } else { shared.push(file.clone()) }
         }
-        Comparison::new(config, &shared, &own, &|path| shared::is_own_path(&main, path) || path.is_symlink())
+        Comparison::new(config, &shared, &own, &|path| own_files::is_own_path(&main, path))
     }
 
     /// The admin socket, also if the config has a mistake: the daemon runs on with the last good one.

@@ -2,6 +2,7 @@
 
 pub(crate) mod config_file;
 pub mod journal;
+pub(crate) mod own_files;
 pub mod state_dir;
 pub(crate) mod uptime;
 pub(crate) mod user_cache;

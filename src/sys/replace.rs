@@ -17,18 +17,20 @@ pub(crate) const DRAFT_PREFIX: &str = "draft-";
 
 /// Replaces `path` by a new file, which `fill` writes. That file is created with `mode`, less the umask.
 pub(crate) fn replace(path: &Path, mode: u32, fill: impl FnOnce(&mut File) -> io::Result<()>) -> io::Result<()> {
-    draft(path, mode, fill)?.persist(path)?;
+    draft(path, DRAFT_PREFIX, mode, fill)?.persist(path)?;
     Ok(())
 }
 
-/// Writes the file that is to replace `path`, under another name. It is deleted unless the caller persists it.
+/// Writes the file that is to replace `path`, under a name that begins with `prefix`.
+/// It is deleted unless the caller persists it.
 pub(crate) fn draft(
     path: &Path,
+    prefix: &str,
     mode: u32,
     fill: impl FnOnce(&mut File) -> io::Result<()>,
 ) -> io::Result<NamedTempFile> {
     let mut draft = tempfile::Builder::new()
-        .prefix(DRAFT_PREFIX)
+        .prefix(prefix)
         .permissions(Permissions::from_mode(mode))
         .tempfile_in(path.with_file_name("."))?;
     fill(draft.as_file_mut())?;

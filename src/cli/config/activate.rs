@@ -13,7 +13,6 @@ use picored_core::config::{App, Check, Config, Handler, Mode};
 use picored_core::types::event::EventKind;
 use picored_core::types::status::{AppStatus, MemberStatus, Status, state};
 
-use super::bundle::Bundle;
 use super::layout::Layout;
 use super::plan::Plan;
 use super::review::Review;
@@ -33,15 +32,9 @@ const RISE_TIMEOUT: Duration = Duration::from_secs(15);
 const POLL: Duration = Duration::from_millis(200);
 
 /// Returns what has happened, as a part of a line.
-pub(super) fn run(
-    plan: &Plan,
-    review: &Review,
-    bundle: &Bundle,
-    layout: &Layout,
-    daemon: &Daemon,
-) -> anyhow::Result<String> {
+pub(super) fn run(plan: &Plan, review: &Review, layout: &Layout, daemon: &Daemon) -> anyhow::Result<String> {
     let Some(status) = &review.status else {
-        content::write(&plan.changes, &bundle.directories)?;
+        content::write(&plan.changes, &plan.directories)?;
         return Ok("picored is not running, and will use the new config at its next start".to_owned());
     };
 
@@ -49,7 +42,7 @@ pub(super) fn run(
     let publishers = activation.changed_publishers();
     let working: Vec<_> = publishers.iter().filter(|new| activation.has_worked(new)).map(|it| &it.name).collect();
 
-    let done = content::write(&plan.changes, &bundle.directories).and_then(|()| {
+    let done = content::write(&plan.changes, &plan.directories).and_then(|()| {
         activation.try_checks()?;
         activation.apply()?;
         activation.await_new_apps(&publishers);
@@ -61,7 +54,7 @@ pub(super) fn run(
     if plan.changes.is_empty() {
         bail!("{name}: {error:#}");
     }
-    match activation.restore(bundle) {
+    match activation.restore() {
         Ok(()) => bail!("{name} is back on its old config: {error:#}"),
         Err(second) => bail!("{name}: {error:#}\nRestoring its old config has failed too: {second:#}"),
     }
@@ -235,8 +228,8 @@ impl<'a> Activation<'a> {
         Ok(())
     }
 
-    fn restore(&self, bundle: &Bundle) -> anyhow::Result<()> {
-        content::write(&content::reversed(&self.plan.changes), &bundle.directories)?;
+    fn restore(&self) -> anyhow::Result<()> {
+        content::write(&content::reversed(&self.plan.changes), &self.plan.directories)?;
         if !self.is_in_force {
             return Ok(());
         }
@@ -290,7 +283,7 @@ fn must_stay_up(status: &Status, app: &str) -> bool {
     is_up(status, app) && (is_published || !has_several_primaries(status, app))
 }
 
-fn running(status: &Status) -> impl Iterator<Item = &MemberStatus> {
+pub(super) fn running(status: &Status) -> impl Iterator<Item = &MemberStatus> {
     status.members.iter().filter(|it| matches!(it.state, state::Member::Alive | state::Member::Degraded))
 }
 

@@ -8,10 +8,11 @@ use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
+use picored_core::config::shared;
 use picored_core::types::digest::Digest;
 use serde::{Deserialize, Serialize};
 
-use super::content::{Access, Content};
+use super::content::{Access, Content, Directories};
 use super::history::History;
 use super::server::Server;
 use crate::cli::common::output;
@@ -19,6 +20,8 @@ use crate::sys::small_file;
 
 const HEADER: &str = "picored config export 1";
 const MAX_BYTES: usize = 256 << 20;
+/// Base64 makes four bytes of three.
+const MAX_FILE_BYTES: u64 = MAX_BYTES as u64 / 4 * 3;
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct Bundle {
@@ -29,10 +32,26 @@ pub(super) struct Bundle {
     /// The sums of the shared secrets that cannot travel, so that a receiver can say if its own differ.
     pub(super) outside: BTreeMap<PathBuf, Digest>,
     /// The directories of the files.
-    pub(super) directories: BTreeMap<PathBuf, Access>,
+    pub(super) directories: Directories,
     pub(super) history: History,
     /// For each handler that the source's daemon runs unchanged: the component that replaces the one in its config, if any.
     pub(super) components: BTreeMap<String, Option<String>>,
+}
+
+/// Fails if the files at `paths` do not fit into an export. To read them first could take all the memory of a small server.
+pub(super) fn verify_size<'p>(paths: impl IntoIterator<Item = &'p PathBuf>) -> anyhow::Result<()> {
+    let sizes: Vec<_> = paths.into_iter().filter_map(|path| Some((path.metadata().ok()?.len(), path))).collect();
+    let total = sizes.iter().map(|(size, _)| *size).fold(0, u64::saturating_add);
+    let Some((size, largest)) = sizes.iter().max() else { return Ok(()) };
+    ensure!(
+        total <= MAX_FILE_BYTES,
+        "the files are larger than {} MiB together. The largest is {}, with {} MiB: move it to {}, and copy it yourself",
+        MAX_FILE_BYTES >> 20,
+        largest.display(),
+        size >> 20,
+        shared::LOCAL_DIRECTORY
+    );
+    Ok(())
 }
 
 impl Bundle {
@@ -68,7 +87,7 @@ impl Bundle {
             "the export has your secrets, so it is not shown: pipe it to `picored config import`, with ssh and not ssh -t"
         );
         let json = serde_json::to_string(self)?;
-        ensure!(json.len() < MAX_BYTES, "the files are larger than {} MiB together", (MAX_BYTES / 4 * 3) >> 20);
+        ensure!(json.len() < MAX_BYTES, "the files are larger than {} MiB together", MAX_FILE_BYTES >> 20);
         output::print(&format!("\n{HEADER}\n{json}\n"))
     }
 

@@ -15,12 +15,13 @@ use base64::engine::general_purpose::STANDARD;
 use picored_core::types::digest::Digest;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use super::drafts;
 use crate::handler::MAX_COMPONENT_BYTES;
 use crate::sys::xattrs::Xattrs;
 use crate::sys::{accounts, replace, small_file};
 
-const EXECUTABLE: u32 = 0o111;
-const OTHERS: u32 = 0o007;
+/// The owner, group and mode of each directory.
+pub(super) type Directories = BTreeMap<PathBuf, Access>;
 
 /// The owner, group and mode of a file or a directory. Users and groups go by name, because their numbers differ between servers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,11 +41,12 @@ impl Access {
         Ok(Self { mode: found.mode() & 0o777, owner: owner.map(|it| it.name), group: group.map(|it| it.name) })
     }
 
-    /// A name that this server lacks leaves the owner or the group as it is.
+    /// A name that this server lacks leaves the owner or the group as it is. In a container, a group may have only a number.
     fn apply(&self, file: &File) -> io::Result<()> {
         let owner = accounts::users()?.into_iter().find(|user| Some(&user.name) == self.owner.as_ref());
         let group = accounts::groups()?.into_iter().find(|group| Some(&group.name) == self.group.as_ref());
-        fchown(file, owner.map(|it| it.uid), group.map(|it| it.gid))?;
+        let gid = group.map(|it| it.gid).or_else(|| self.group.as_ref()?.parse().ok());
+        fchown(file, owner.map(|it| it.uid), gid)?;
         file.set_permissions(Permissions::from_mode(self.mode & 0o777))
     }
 }
@@ -91,17 +93,6 @@ impl Content {
     pub(super) fn is_script(&self) -> bool {
         self.text().is_some_and(|text| text.starts_with("#!"))
     }
-
-    /// This file as it replaces an `old` one. That keeps its owner and mode, which let this server's daemon read it, unless it
-    /// is open to more users or lacks the right to run. Otherwise a new token could land in a file that every user can read.
-    pub(super) fn replacing(&self, old: Option<&Self>) -> Self {
-        let is_enough = |old: &&Self| {
-            let is_wider = old.access.mode & !self.access.mode & OTHERS != 0;
-            let cannot_run = self.access.mode & !old.access.mode & EXECUTABLE != 0;
-            !is_wider && !cannot_run
-        };
-        Self { bytes: self.bytes.clone(), access: old.filter(is_enough).unwrap_or(self).access.clone() }
-    }
 }
 
 /// One file's step from its old content to its new one. `None` is a file that does not exist.
@@ -119,14 +110,14 @@ pub(super) fn reversed(changes: &[Change]) -> Vec<Change> {
 }
 
 /// Makes the `changes` in their order. A missing directory is created as `directories` describes it.
-pub(super) fn write(changes: &[Change], directories: &BTreeMap<PathBuf, Access>) -> anyhow::Result<()> {
+pub(super) fn write(changes: &[Change], directories: &Directories) -> anyhow::Result<()> {
     let unwritable = |path: &Path| format!("cannot write {}", path.display());
 
     let mut drafts = Vec::new();
     for Change { path, new, .. } in changes {
         let draft = new.as_ref().map(|new| {
             create_directories_of(path, directories)?;
-            replace::draft(path, 0o600, |file| fill(file, path, new))
+            replace::draft(path, drafts::PREFIX, 0o600, |file| fill(file, path, new))
         });
         drafts.push((path, draft.transpose().with_context(|| unwritable(path))?));
     }
@@ -158,7 +149,7 @@ fn fill(draft: &mut File, path: &Path, new: &Content) -> io::Result<()> {
 }
 
 /// A secret may be protected by its directory alone, so a new directory is as closed as it is on the source.
-pub(super) fn create_directories_of(path: &Path, directories: &BTreeMap<PathBuf, Access>) -> io::Result<()> {
+pub(super) fn create_directories_of(path: &Path, directories: &Directories) -> io::Result<()> {
     let missing: Vec<_> = path.ancestors().skip(1).take_while(|folder| !folder.exists()).collect();
     for folder in missing.into_iter().rev() {
         DirBuilder::new().mode(0o700).create(folder)?;

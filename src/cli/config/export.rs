@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use picored_core::config::{Config, ConfigFile, shared};
 
-use super::bundle::Bundle;
+use super::bundle::{self, Bundle};
 use super::content::Content;
 use super::history::Store;
 use super::layout::{Layout, verify_protected};
@@ -44,6 +44,10 @@ pub(super) fn run(args: &Args) -> anyhow::Result<()> {
     let config = sources.config()?;
     let mut bundle = Bundle::new(Server::here(&config));
 
+    let mut named = layout.shared_paths(&config, &sources.files);
+    named.retain(|path| !layout.is_compiled_program(path));
+    bundle::verify_size(&named)?;
+
     for file in &sources.files {
         let path = Path::new(&file.name);
         if layout.is_own(file) {
@@ -53,7 +57,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<()> {
         let content = Content::read(path)?.with_context(|| format!("{} has just been deleted", file.name))?;
         bundle.add(path, content)?;
     }
-    for path in layout.shared_paths(&config, &sources.files) {
+    for path in named {
         if let Some(content) = layout.read_shared(&path)? {
             bundle.add(&path, content)?;
         }

@@ -14,10 +14,10 @@ use anyhow::Context;
 use picored_core::types::digest::Digest;
 use serde::{Deserialize, Serialize};
 
-use super::content;
 use super::layout::Layout;
 use super::own_values::addresses::Addressed;
-use crate::sys::replace::replace;
+use super::{content, drafts};
+use crate::sys::replace;
 
 /// How many versions of one file are remembered, and how many sets of applications and values.
 const MAX_VERSIONS: usize = 100;
@@ -121,6 +121,10 @@ impl History {
         self.number_of(path, version).is_some()
     }
 
+    pub(super) fn paths(&self) -> impl Iterator<Item = &PathBuf> {
+        self.files.keys()
+    }
+
     pub(super) fn deleted(&self) -> impl Iterator<Item = &PathBuf> {
         self.files.keys().filter(|path| self.current(path).is_some_and(|current| current.version.is_none()))
     }
@@ -174,7 +178,12 @@ impl Store {
     pub(super) fn write(&self, history: &History) -> anyhow::Result<()> {
         let path = self.path();
         let bytes = serde_json::to_vec(history)?;
-        replace(&path, 0o600, |file| file.write_all(&bytes)).with_context(|| format!("cannot write {}", path.display()))
+        let unwritable = || format!("cannot write {}", path.display());
+
+        let draft =
+            replace::draft(&path, drafts::PREFIX, 0o600, |file| file.write_all(&bytes)).with_context(unwritable)?;
+        draft.persist(&path).with_context(unwritable)?;
+        Ok(())
     }
 
     /// A place for the new files while they are tested.

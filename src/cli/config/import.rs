@@ -5,17 +5,19 @@ use std::path::PathBuf;
 use anyhow::{Context, ensure};
 use picored_core::types::name::AppName;
 
+use super::access::AccessRules;
 use super::bundle::Bundle;
 use super::history::{History, Store};
 use super::layout::Layout;
 use super::plan::{Permissions, Plan};
 use super::review::Review;
 use super::role::Role;
-use super::{activate, report};
+use super::{activate, drafts, handlers, publishers, report};
 use crate::cli::common::client::Daemon;
 use crate::cli::common::interrupts::Interrupts;
 use crate::cli::common::output;
 use crate::cli::common::runtime::runtime;
+use crate::cli::common::service::has_service;
 use crate::storage::config_file;
 
 /// Apply the output of `picored config export` on this server
@@ -59,10 +61,17 @@ pub(super) fn run(args: &Args) -> anyhow::Result<()> {
     let bundle = Bundle::read()?;
     let store = Store::lock(&layout)?;
     let mut history = store.read()?;
+    drafts::remove(&layout, &bundle)?;
 
     let daemon = Daemon::of(&layout.main);
     let plan = Plan::new(&bundle, &layout, &history, &Permissions { overwrite: args.overwrite, added: &args.add })?;
     let review = Review::new(&plan, &bundle, &daemon, store.staging(), args.overwrite)?;
+    match &review.status {
+        Some(status) => publishers::refuse_abandoned(&plan, status)?,
+        None => AccessRules::new(&layout, &bundle.directories, &plan.before, &plan.after)?
+            .verify_readable(|path| plan.changes(path))?,
+    }
+
     let id = report::plan_id(&bundle, &plan, &review);
     if args.dry_run {
         activate::try_present_checks(&plan, &review, &layout, &daemon)?;
@@ -90,12 +99,13 @@ pub(super) fn run(args: &Args) -> anyhow::Result<()> {
     let is_applied = id == report::EMPTY_PLAN && history.applied == Some(bundle.digest());
     let mut summary = match is_applied {
         true => "up to date".to_owned(),
-        false => activate::run(&plan, &review, &bundle, &layout, &daemon)?,
+        false => activate::run(&plan, &review, &layout, &daemon)?,
     };
 
-    if !plan.left_out.is_empty() {
-        let paths: Vec<_> = plan.left_out.iter().map(|path| path.to_string_lossy()).collect();
-        summary += &format!(", except for {}", paths.join(", "));
+    let mut exceptions: Vec<_> = plan.left_out.iter().map(|path| path.display().to_string()).collect();
+    exceptions.extend(plan.old_handlers.iter().map(|name| format!("the handler {name}")));
+    if !exceptions.is_empty() {
+        summary += &format!(", except for {}", exceptions.join(", "));
     }
     if !review.other_versions.is_empty() {
         let handlers = review.other_versions.join(", ");
@@ -107,7 +117,14 @@ pub(super) fn run(args: &Args) -> anyhow::Result<()> {
 
     let mut line = String::new();
     output::add_line(&mut line, &format!("{}: {summary}", plan.after.node.name));
-    output::print(&line)
+    output::print(&line)?;
+
+    let is_source = plan.after.node.name.as_str() == bundle.source.name;
+    let awaits_restart = review.reload.needs_restart() && !has_service(&layout.main);
+    if is_source && review.status.is_some() && !awaits_restart {
+        handlers::verify_in_force(&layout, &plan.files, &daemon)?;
+    }
+    Ok(())
 }
 
 fn record(history: &mut History, bundle: &Bundle, plan: &Plan) {

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::Read;
 use std::os::unix::fs::MetadataExt;
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 
 use anyhow::bail;
 use picored_core::config::{Config, ConfigFile, shared};
@@ -15,6 +15,7 @@ use super::content::Content;
 use super::named;
 use super::server::Server;
 use crate::storage::config_file::{self, DropIns};
+use crate::storage::own_files::{self, is_plain, is_within};
 use crate::sys::shell::shell_word;
 
 const SCRIPTS: &str = "/usr/local";
@@ -55,7 +56,12 @@ impl Layout {
     /// Whether this file of the config belongs to one server.
     pub(super) fn is_own(&self, file: &ConfigFile) -> bool {
         let path = Path::new(&file.name);
-        path.is_symlink() || (path != self.main && shared::is_own_drop_in(file))
+        if path == self.main { path.is_symlink() } else { own_files::is_own_drop_in(&self.main, file) }
+    }
+
+    /// Whether a named file belongs to one server by its place.
+    pub(super) fn is_own_path(&self, path: &Path) -> bool {
+        own_files::is_own_path(&self.main, path)
     }
 
     /// The paths that `config`, which consists of `files`, names and shares with other servers, if their content
@@ -63,8 +69,9 @@ impl Layout {
     pub(super) fn shared_paths(&self, config: &Config, files: &[ConfigFile]) -> BTreeSet<PathBuf> {
         let mut paths = named::files(config);
         paths.extend(named::in_commands(config));
-        paths.retain(|path| self.is_named_by_shared(path, files) || Some(path) == config.cluster.key_file.as_ref());
-        paths.retain(|path| self.is_shared_place(path) && !path.is_symlink() && (path.is_file() || !path.exists()));
+        let own = self.named_only_by_own(files);
+        paths.retain(|path| !own.contains(path) || Some(path) == config.cluster.key_file.as_ref());
+        paths.retain(|path| self.is_shared_place(path) && (path.is_file() || !path.exists()));
         paths
     }
 
@@ -72,12 +79,14 @@ impl Layout {
     pub(super) fn shared_secrets(&self, config: &Config, files: &[ConfigFile]) -> BTreeSet<PathBuf> {
         let mut paths = named::secrets(config);
         paths.extend(config.cluster.key_file.clone());
-        paths.retain(|path| self.is_named_by_shared(path, files) && !shared::is_own_path(&self.main, path));
+        let own = self.named_only_by_own(files);
+        paths.retain(|path| !own.contains(path) && !shared::is_own_path(&self.main, path));
         paths
     }
 
-    fn is_named_by_shared(&self, path: &Path, files: &[ConfigFile]) -> bool {
-        files.iter().any(|file| !self.is_own(file) && file.text.contains(&*path.to_string_lossy()))
+    fn named_only_by_own(&self, files: &[ConfigFile]) -> BTreeSet<PathBuf> {
+        let (own, shared): (Vec<_>, Vec<_>) = files.iter().cloned().partition(|file| self.is_own(file));
+        shared::named_only_by_own(&shared, &own)
     }
 
     /// The files that the commands of a `new` server's config name, and that may be copied from this server, which has the
@@ -85,8 +94,8 @@ impl Layout {
     pub(in crate::cli) fn scripts(&self, new: &Config, here: &Config, warnings: &mut Vec<String>) -> BTreeSet<PathBuf> {
         let here = Server::here(here);
         let mut paths = BTreeSet::new();
-        for path in named::in_commands(new).into_iter().filter(|path| path.is_file()) {
-            let Ok(Some(content)) = self.read_shared(&path) else { continue };
+        for path in named::in_commands(new).into_iter().filter(|path| path.is_file() && self.is_usual_place(path)) {
+            let Ok(Some(content)) = self.read_unless_compiled(&path) else { continue };
             if content.text().is_some_and(|text| here.is_named_in(text)) {
                 let path = path.display();
                 warnings
@@ -100,13 +109,21 @@ impl Layout {
 
     /// A named file, if it exists and may travel.
     pub(super) fn read_shared(&self, path: &Path) -> anyhow::Result<Option<Content>> {
-        // A compiled program may be too large to read.
-        let mut start = [0; 2];
-        let has_start = File::open(path).and_then(|mut file| file.read_exact(&mut start)).is_ok();
-        if !path.starts_with(self.folder()) && has_start && start != *b"#!" {
+        if self.is_shared_place(path) { self.read_unless_compiled(path) } else { Ok(None) }
+    }
+
+    fn read_unless_compiled(&self, path: &Path) -> anyhow::Result<Option<Content>> {
+        if self.is_compiled_program(path) {
             return Ok(None);
         }
-        Ok(Content::read(path)?.filter(|content| self.may_travel(path, content)))
+        Ok(Content::read(path)?.filter(|content| path.starts_with(self.folder()) || content.is_script()))
+    }
+
+    /// Whether a named file stays behind because it is no script. It may be too large to read.
+    pub(super) fn is_compiled_program(&self, path: &Path) -> bool {
+        let mut start = [0; 2];
+        let has_start = File::open(path).and_then(|mut file| file.read_exact(&mut start)).is_ok();
+        !path.starts_with(self.folder()) && has_start && start != *b"#!"
     }
 
     /// Whether a named file with this content may be copied.
@@ -114,18 +131,22 @@ impl Layout {
         self.is_shared_place(path) && (path.starts_with(self.folder()) || content.is_script())
     }
 
+    /// A push writes through no symlink that leads away from the shared files.
     fn is_shared_place(&self, path: &Path) -> bool {
+        if !self.is_usual_place(path) || self.is_own_path(path) || is_within(path, &self.history()) {
+            return false;
+        }
+        path.starts_with(self.folder()) || is_within(path, Path::new(SCRIPTS))
+    }
+
+    /// Whether `path`, as it is written, is in one of the directories of shared files.
+    fn is_usual_place(&self, path: &Path) -> bool {
         if !is_plain(path) || shared::is_own_path(&self.main, path) || path.starts_with(self.history()) {
             return false;
         }
         let is_own_script = path.file_name().is_some_and(|name| OWN_SCRIPTS.iter().any(|own| name == *own));
         path.starts_with(self.folder()) || (path.starts_with(SCRIPTS) && !is_own_script)
     }
-}
-
-/// Whether `path` is absolute, and has no `..`.
-fn is_plain(path: &Path) -> bool {
-    path.is_absolute() && path.components().all(|part| part != Component::ParentDir)
 }
 
 /// Fails if the daemon's user could change `path`. Somebody who has taken over one daemon could otherwise edit an action's

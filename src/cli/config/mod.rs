@@ -8,14 +8,20 @@
 //! | `export`, `import`, `new_server` | the verbs |
 //! | `activate` | puts a plan into force, tests it, and undoes it after a failure |
 //! | `plan`, `review`, `report` | what an import would change; whether that can work; its text for the operator |
+//! | `publishers`, `handlers` | refuses to abandon a shrunken record; reports a handler that most servers still have in its old form |
 //! | `selection`, `named_files`, `role`, `own_values` | which files a server takes, and why; the values that it keeps in `local.toml` |
 //! | `bundle`, `history`, `server` | what travels; the versions that a server has had; a server's own values |
 //! | `layout`, `named`, `content` | which paths may travel; the files that a config names; reading and replacing files |
+//! | `access`, `daemon_user`, `drafts` | the owner and mode of a file; what the daemon can read; the leftovers of a killed import |
 
+mod access;
 mod activate;
 mod bundle;
 mod content;
+mod daemon_user;
+mod drafts;
 mod export;
+mod handlers;
 mod history;
 mod import;
 mod layout;
@@ -24,6 +30,7 @@ mod named_files;
 mod new_server;
 mod own_values;
 mod plan;
+mod publishers;
 mod report;
 mod review;
 mod role;

@@ -3,9 +3,11 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use picored_core::config::{Check, Config, SecretSource, Source, Trust};
+use picored_core::config::{Check, Config, Handler, SecretSource, Source, Trust};
+use picored_core::permissions::policy::Grant;
+use picored_core::types::name::SecretName;
 
-/// The files that the daemon reads.
+/// The files that picored reads.
 pub(in crate::cli) fn files(config: &Config) -> BTreeSet<PathBuf> {
     // The pattern has no `..`, so that the files of a new section cannot be forgotten.
     let Config {
@@ -47,6 +49,28 @@ pub(in crate::cli) fn files(config: &Config) -> BTreeSet<PathBuf> {
         paths.extend(registry.ca_file.iter().chain(registry.require.iter().flat_map(|signers| &signers.keys)));
     }
     paths.into_iter().cloned().chain(texts(config)).collect()
+}
+
+/// Those of the [`files`] that the daemon needs. It needs no secret that only an action uses, or that nothing does.
+pub(super) fn read_by_daemon(config: &Config) -> BTreeSet<PathBuf> {
+    let used = daemon_secrets(config);
+    let mut reduced = config.clone();
+    reduced.secrets.retain(|name, _| used.contains(name));
+    files(&reduced)
+}
+
+/// The secrets that checks and handlers use, and those that signed sections may use.
+pub(super) fn daemon_secrets(config: &Config) -> BTreeSet<&SecretName> {
+    let http = config.handlers.iter().flat_map(Handler::routes).chain(&config.operator.http);
+    let dns = config.handlers.iter().flat_map(|handler| &handler.dns).chain(&config.operator.dns);
+    let mut names: BTreeSet<_> = http.flat_map(Grant::secrets).collect();
+    names.extend(dns.filter_map(|grant| grant.secret.as_ref()));
+
+    for app in &config.apps {
+        let Check::Http(check) = &app.check else { continue };
+        names.extend(check.options.auth.iter().map(|auth| &auth.secret));
+    }
+    names
 }
 
 /// The files of tokens, passwords and the keys of client certificates. The cluster's key is not among them.

@@ -12,6 +12,7 @@ use super::layout::Layout;
 use super::named;
 use super::role::Role;
 use super::server::Server;
+use crate::storage::own_files::resolve;
 
 pub(super) struct NamedFiles<'a> {
     pub(super) bundle: &'a Bundle,
@@ -37,10 +38,10 @@ impl NamedFiles<'_> {
             }
         }
 
-        let needed = self.needed();
-        for path in
-            bundle.history.deleted().filter(|path| !needed.contains(*path) && path.is_file() && !path.is_symlink())
-        {
+        // An own token may be a symlink to a file that was shared once.
+        let needed: BTreeSet<_> = self.needed().iter().filter_map(|path| resolve(path)).collect();
+        let is_unused = |path: &Path| resolve(path).is_some_and(|real| !needed.contains(&real));
+        for path in bundle.history.deleted().filter(|path| path.is_file() && is_unused(path)) {
             let content = layout.read_shared(path)?;
             if content.is_some_and(|content| bundle.history.has_had(path, Some(content.digest()))) {
                 paths.push(path.clone());
@@ -87,18 +88,13 @@ impl NamedFiles<'_> {
             return false;
         }
 
-        let is_listed = |name: &str| {
-            self.files.iter().flat_map(ConfigFile::keys).any(|key| key.len() > 1 && key[..2] == ["secrets", name])
-        };
-        let is_referenced = |name: &str| {
-            let quoted = [format!("\"{name}\""), format!("'{name}'")];
-            self.files.iter().any(|file| quoted.iter().any(|name| file.text.contains(name)))
-        };
+        let mut used = named::daemon_secrets(self.after);
+        used.extend(self.after.actions.values().flat_map(|action| action.secret_env.values()));
 
         let secrets =
             self.after.secrets.iter().filter(|(_, source)| named::file_of_secret(source).is_some_and(|it| it == path));
-        let names: Vec<_> = secrets.map(|(name, _)| name.as_str()).collect();
-        !names.is_empty() && names.iter().all(|name| is_listed(name) && !is_referenced(name))
+        let names: Vec<_> = secrets.map(|(name, _)| name).collect();
+        !names.is_empty() && names.iter().all(|name| !used.contains(name))
     }
 
     /// Whether the source's version of a file is written for the source alone. With a copy of a script that asks web1's database

@@ -7,12 +7,13 @@ use std::path::PathBuf;
 
 use anyhow::{Context, bail, ensure};
 
-use super::bundle::Bundle;
+use super::access::AccessRules;
+use super::bundle::{self, Bundle};
 use super::content::{self, Change, Content};
-use super::export;
 use super::history::Store;
 use super::layout::Layout;
 use super::server::Server;
+use super::{drafts, export};
 use crate::storage::config_file::Sources;
 
 /// Write these files to standard output, for a new server
@@ -40,12 +41,21 @@ pub(super) fn export(args: &ExportArgs) -> anyhow::Result<()> {
     let sources = Sources::read(&layout.main)?;
     let config = sources.config_without_templates()?;
 
+    bundle::verify_size(&args.files)?;
     let mut bundle = Bundle::new(Server::here(&config));
     for path in &args.files {
         let content =
             Content::read(path)?.with_context(|| format!("{} is gone: save the script again", path.display()))?;
         bundle.add(path, content)?;
     }
+
+    // The new server has no config yet that could say which files its daemon reads, and that daemon has the user of this one.
+    let rules = AccessRules::new(&layout, &bundle.directories, &config, &config)?;
+    for (path, content) in &mut bundle.files {
+        content.access = rules.of_new_file(path, &content.access);
+    }
+    let directories = rules.of_directories(bundle.files.iter().map(|(path, it)| (path.as_path(), &it.access)));
+    bundle.directories = directories;
 
     export::record(&mut bundle, &layout, &config, &sources.files)?;
     bundle.print()
@@ -54,6 +64,7 @@ pub(super) fn export(args: &ExportArgs) -> anyhow::Result<()> {
 pub(super) fn import(args: &ImportArgs) -> anyhow::Result<()> {
     let layout = Layout::of(&args.config)?;
     let bundle = Bundle::read()?;
+    drafts::remove(&layout, &bundle)?;
 
     let mut changes = Vec::new();
     for path in &args.files {

@@ -5,20 +5,22 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
-use picored_core::config::{Config, ConfigFile, Seed, shared};
+use picored_core::config::shared::{self, Overrides};
+use picored_core::config::{Config, ConfigFile, Seed};
 use picored_core::types::name::AppName;
 use picored_core::types::text::list;
 
+use super::access::AccessRules;
 use super::bundle::Bundle;
-use super::content::{Access, Change, Content};
+use super::content::{Access, Change, Content, Directories};
 use super::history::History;
 use super::layout::{Layout, verify_protected};
-use super::named;
 use super::named_files::NamedFiles;
 use super::own_values::{self, Files, Receiver};
 use super::role::{self, Role};
 use super::selection::Selection;
 use super::server::{Instance, Server};
+use super::{handlers, named};
 use crate::net::host;
 use crate::storage::config_file::Sources;
 
@@ -41,10 +43,14 @@ pub(super) struct Plan {
     pub(super) role: Role,
     /// In the order in which they are made.
     pub(super) changes: Vec<Change>,
+    /// How missing directories are created.
+    pub(super) directories: Directories,
     /// The files that are as on the source afterwards.
     pub(super) synced: BTreeSet<PathBuf>,
     /// The files that this server uses or could use, and that stay different from the source's.
     pub(super) left_out: Vec<PathBuf>,
+    /// The shared handlers whose sections stay different from the source's.
+    pub(super) old_handlers: Vec<String>,
     /// What stays different, and why.
     pub(super) notes: Vec<String>,
 }
@@ -82,7 +88,7 @@ impl Plan {
             new: &new,
             earlier_values: bundle.history.values(),
             parse: &parse,
-            is_own_file: &|path| path.is_symlink() || shared::is_own_path(&layout.main, path),
+            is_own_file: &|path| layout.is_own_path(path),
             is_own_seed: &is_own_seed,
         };
         let new_local = own_values::pin(&receiver, &local).map_err(|error| with_release_hint(error, bundle))?;
@@ -103,20 +109,34 @@ impl Plan {
             left_out.push(path);
         }
 
-        let mut changes = changes(bundle, &synced)?;
+        let mut old_handlers = Vec::new();
+        for (name, file) in handlers::left_behind(bundle, layout, &files) {
+            notes.push(format!(
+                "the handler {name} stays different from that of {}, because this server keeps {file}. To push it, move its \
+                 section to a drop-in of its own on each server",
+                source.name
+            ));
+            old_handlers.push(name);
+        }
+        notes.extend(ignored_edits(&old.with(&local), &files));
+
+        let rules = AccessRules::new(layout, &bundle.directories, &before, &after)?;
+        let mut changes = changes(bundle, &synced, &rules)?;
         if !permissions.overwrite {
             refuse_edited(&changes, history, bundle)?;
             refuse_unknown_secrets(&changes, &before, bundle)?;
         }
         if new_local != local {
-            changes.push(change_of_local(new_local, layout)?);
+            changes.push(change_of_local(new_local, layout, &rules)?);
         }
         for change in &changes {
             verify_protected(&change.path, &before)?;
         }
 
+        let written = changes.iter().filter_map(|change| Some((change.path.as_path(), &change.new.as_ref()?.access)));
+        let directories = rules.of_directories(written);
         let changes = in_safe_order(changes, layout, old.with(&local), &before, &after);
-        Ok(Self { before, after, files, role, changes, synced, left_out, notes })
+        Ok(Self { before, after, files, role, changes, directories, synced, left_out, old_handlers, notes })
     }
 
     pub(super) fn changes(&self, path: &Path) -> bool {
@@ -177,11 +197,20 @@ fn leads_to(seed: &Seed, here: &Server) -> bool {
     addresses.iter().any(|address| *address == here.gossip || is_own(address))
 }
 
-fn changes(bundle: &Bundle, synced: &BTreeSet<PathBuf>) -> anyhow::Result<Vec<Change>> {
+/// The pushed edits that a drop-in of this server overrides. Nobody expects a push to change the server's own keys.
+fn ignored_edits(old: &[ConfigFile], new: &[ConfigFile]) -> Vec<String> {
+    let edits = Overrides::new(new).ignored_edits(&Overrides::new(old));
+    edits.iter().filter(|edit| !shared::is_own_key(&edit.key)).map(ToString::to_string).collect()
+}
+
+fn changes(bundle: &Bundle, synced: &BTreeSet<PathBuf>, rules: &AccessRules<'_>) -> anyhow::Result<Vec<Change>> {
     let mut changes = Vec::new();
     for path in synced {
         let old = Content::read(path)?;
-        let new = bundle.files.get(path).map(|new| new.replacing(old.as_ref()));
+        let new = bundle.files.get(path).map(|theirs| Content {
+            bytes: theirs.bytes.clone(),
+            access: rules.of_file(path, &theirs.access, old.as_ref().map(|old| &old.access)),
+        });
         if old != new {
             changes.push(Change { path: path.clone(), old, new });
         }
@@ -222,13 +251,14 @@ fn refuse_unknown_secrets(changes: &[Change], before: &Config, bundle: &Bundle) 
     Ok(())
 }
 
-fn change_of_local(new: ConfigFile, layout: &Layout) -> anyhow::Result<Change> {
+fn change_of_local(new: ConfigFile, layout: &Layout, rules: &AccessRules<'_>) -> anyhow::Result<Change> {
     let path = layout.local_drop_in();
     ensure!(!path.is_symlink(), "{} is a symlink, so this server's own values cannot be saved there", path.display());
 
     // The daemon must be able to read it, as it reads the main file.
     let old = Content::read(&path)?;
-    let access = old.as_ref().map_or(Access::of(&layout.main.metadata()?)?, |old| old.access.clone());
+    let of_main = Access::of(&layout.main.metadata()?)?;
+    let access = old.as_ref().map_or_else(|| rules.of_new_file(&path, &of_main), |old| old.access.clone());
     Ok(Change { path, old, new: Some(Content { bytes: new.text.into_bytes(), access }) })
 }
 

@@ -12,7 +12,7 @@ use picored_core::types::text::printable;
 use similar::{ChangeTag, TextDiff};
 
 use super::bundle::Bundle;
-use super::content::{Change, Content};
+use super::content::{Access, Change, Content};
 use super::layout::Layout;
 use super::named;
 use super::plan::Plan;
@@ -93,10 +93,10 @@ fn of_file(change: &Change, is_shown: bool) -> Vec<String> {
     let path = change.path.display();
     let Some(new) = &change.new else { return vec![format!("{path} is deleted")] };
     if change.old.as_ref().is_some_and(|old| old.bytes == new.bytes) {
-        return vec![format!(
-            "{path} gets the mode {:o}, with the owner and group that it has on the source",
-            new.access.mode
-        )];
+        let Access { mode, owner, group } = &new.access;
+        let owner = owner.as_deref().unwrap_or("its present owner");
+        let group = group.as_deref().unwrap_or("its present group");
+        return vec![format!("{path} gets the mode {mode:o}, and belongs to {owner} and {group}")];
     }
 
     let title = if change.old.is_some() { format!("{path} differs") } else { format!("{path} is new") };

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{bail, ensure};
 use picored_core::config::diff::{self, Subject};
-use picored_core::config::{Config, ConfigFile, SecretSource};
+use picored_core::config::{Config, ConfigFile, SecretSource, shared};
 use picored_core::types::status::{HandlerStatus, Status};
 
 use super::bundle::Bundle;
@@ -225,14 +225,8 @@ impl Staging {
         warnings.filter(|warning| !known.contains(warning) && !is_of_copy(warning)).collect()
     }
 
-    /// The closing quote keeps `token` apart from `token2`.
     fn redirected(&self, file: &ConfigFile) -> ConfigFile {
-        let mut text = file.text.clone();
-        for (path, quote) in self.paths.iter().flat_map(|path| [(path, '"'), (path, '\'')]) {
-            text = text
-                .replace(&format!("{}{quote}", path.display()), &format!("{}{quote}", self.place_of(path).display()));
-        }
-        ConfigFile { name: file.name.clone(), text }
+        shared::with_paths(file, |named| self.paths.iter().find(|path| *path == named).map(|path| self.place_of(path)))
     }
 
     /// `error` with the real paths.

@@ -60,13 +60,13 @@ pub(crate) fn sees_other_site(app: &App, OtherPage { name, url, host, .. }: &Oth
 
 impl Handler {
     /// The names that its section has it write, normalized.
-    fn written_names(&self) -> BTreeSet<String> {
+    pub fn written_names(&self) -> BTreeSet<String> {
         let writes = !self.dry_run && self.publishes != Some(false);
         full_names(&self.config).iter().filter(|_| writes).map(|name| normalized(name)).collect()
     }
 
     /// Whether the addresses of `app` go into its records.
-    fn writes_for(&self, app: &AppName) -> bool {
+    pub fn writes_for(&self, app: &AppName) -> bool {
         self.sees(app) && self.config.get("app").is_none_or(|only| only == app.as_str())
     }
 }

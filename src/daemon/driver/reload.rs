@@ -213,6 +213,8 @@ impl Driver {
         let (tries, orders): (Vec<_>, Vec<_>) = requests.into_iter().partition(|request| request.dry_run);
         let prepared = prepared.and_then(|mut prepared| {
             prepared.warnings.extend(self.plan_keys(&prepared.keys, &mut prepared.plan)?);
+            let ignored = prepared.comparison.overrides.ignored_edits(&self.reload.comparison.overrides);
+            prepared.warnings.extend(ignored.iter().map(ToString::to_string));
             Ok(prepared)
         });
         match &prepared {

@@ -20,6 +20,7 @@ mod keygen;
 mod local_data;
 mod project;
 mod publish;
+mod push;
 mod refusal;
 mod registry;
 mod registry_access;

@@ -33,6 +33,7 @@ mod operator;
 mod operator_key;
 mod problems;
 mod programs;
+mod push;
 mod reach;
 mod record;
 mod recording;

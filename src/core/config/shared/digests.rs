@@ -11,7 +11,7 @@ use std::path::Path;
 use ring::digest::{Context, SHA256};
 use toml::de::{DeTable, DeValue};
 
-use super::{is_address_key, is_own_key};
+use super::{Overrides, is_address_key, is_own_key, named_only_by_own};
 use crate::config::files::name_of;
 use crate::config::raw::as_scalar;
 use crate::config::{Config, ConfigFile, Handler, SecretSource, TEMPLATE_KEY};
@@ -27,6 +27,8 @@ pub struct Comparison {
     pub shared_secrets: BTreeSet<SecretName>,
     /// The digest of all values, including the server's own. It shows whether the files have changed since a reload.
     pub whole: Digest,
+    /// The keys that drop-ins set. They are compared with those after a reload, and not between servers.
+    pub overrides: Overrides,
 }
 
 /// The digests of one section.
@@ -39,7 +41,7 @@ pub struct Section {
 }
 
 /// The path of a key, as in [`ConfigFile::keys`].
-type Key = Vec<String>;
+pub(super) type Key = Vec<String>;
 /// Each value in a form that does not depend on its spelling.
 type Values = BTreeMap<Key, String>;
 
@@ -52,6 +54,9 @@ impl Comparison {
         own: &[ConfigFile],
         is_own_path: &dyn Fn(&Path) -> bool,
     ) -> Self {
+        let own_paths = named_only_by_own(shared, own);
+        let overrides = Overrides::new(shared.iter().chain(own));
+
         let mut shared = values_of(shared);
         let mut own = values_of(own);
         for handler in &config.handlers {
@@ -65,11 +70,9 @@ impl Comparison {
             }
         }
 
-        // A handler that was copied to `local.toml` still uses the shared token, and a push still replaces that.
-        let is_only_in_own_files = |text: &str| names(&own, text) && !names(&shared, text);
         let is_own_secret = |source: &SecretSource| match source {
-            SecretSource::File(path) => is_own_path(path) || is_only_in_own_files(&path.to_string_lossy()),
-            SecretSource::Env(name) | SecretSource::Credential(name) => is_only_in_own_files(name),
+            SecretSource::File(path) => is_own_path(path) || own_paths.contains(path),
+            SecretSource::Env(name) | SecretSource::Credential(name) => names(&own, name) && !names(&shared, name),
         };
         let shared_secrets = config.secrets.iter().filter(|(_, source)| !is_own_secret(source));
 
@@ -79,6 +82,7 @@ impl Comparison {
             whole: digest(
                 shared.iter().chain(&own).map(|(key, value)| line(key, value)).chain([own.len().to_string()]),
             ),
+            overrides,
         }
     }
 }
@@ -140,7 +144,7 @@ fn names(values: &Values, text: &str) -> bool {
 }
 
 /// The values of `files`. Those of a later file replace those of an earlier one.
-fn values_of(files: &[ConfigFile]) -> Values {
+pub(super) fn values_of(files: &[ConfigFile]) -> Values {
     let mut values = Values::new();
     for file in files {
         let text = file.text.replace("\r\n", "\n");
@@ -198,7 +202,7 @@ fn without_address(value: &str) -> String {
     value.to_owned()
 }
 
-fn line(key: &Key, value: &str) -> String {
+pub(super) fn line(key: &Key, value: &str) -> String {
     framed(key.iter().map(String::as_str).chain([value]))
 }
 
@@ -207,7 +211,7 @@ fn framed(texts: impl IntoIterator<Item = impl AsRef<str>>) -> String {
     texts.into_iter().map(|text| format!("{}:{}", text.as_ref().len(), text.as_ref())).collect()
 }
 
-fn digest(lines: impl IntoIterator<Item = String>) -> Digest {
+pub(super) fn digest(lines: impl IntoIterator<Item = String>) -> Digest {
     let mut context = Context::new(&SHA256);
     context.update(framed(lines).as_bytes());
     Digest::new(context.finish().as_ref().try_into().expect("SHA-256 has 32 bytes"))

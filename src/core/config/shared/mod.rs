@@ -1,15 +1,19 @@
 //! The one definition of which parts of a config the servers share, and which are a server's own.
 //!
 //! The commands that copy a config leave a server's own parts alone, and the warning `drift` does not compare them. If the
-//! two disagreed, a push could leave a warning behind that nothing ends. The shell adds one rule, because it needs the disk: a
-//! symlink is a server's own too.
+//! two disagreed, a push could leave a warning behind that nothing ends. The shell's `own_files` adds the rules that need the
+//! disk: it resolves the paths, and a symlink is a server's own too.
 
 mod digests;
+mod overrides;
+mod references;
 
 use std::path::{Component, Path};
 
 pub(crate) use self::digests::title;
 pub use self::digests::{Comparison, Section};
+pub use self::overrides::{IgnoredEdit, Overrides, handler_sections};
+pub use self::references::{named_only_by_own, with_paths};
 use super::ConfigFile;
 
 /// The drop-in for a server's own settings.
