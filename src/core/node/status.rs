@@ -54,6 +54,7 @@ impl Node {
         let (protection, gaps) = self.protection_status();
         let dns = self.dispatcher.records.dns_status(&self.known);
         let drills = self.drill_status(&dns);
+        let quorum = self.election.has_quorum(&self.known, self.known.seen.at);
 
         let drill_problems = drills.iter().filter_map(|drill| self.drill_problem(drill));
         let reported = self.reported_problems().chain(gaps).chain(self.overdue_stops()).chain(drill_problems);
@@ -67,7 +68,8 @@ impl Node {
             state,
             just_started: self.known.seen.at.since(self.known.started) < JOIN_GRACE,
             members: members.collect(),
-            quorum: self.election.has_quorum(&self.known, self.known.seen.at),
+            quorum,
+            changing_leader: !quorum && self.election.led_since().is_some(),
             known_size: self.election.known_size(&self.known),
             unseen: self.unseen().into_iter().map(ToString::to_string).collect(),
             unseen_by_app: self.unseen_by_app(),

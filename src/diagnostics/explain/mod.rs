@@ -313,10 +313,18 @@ fn is_starting(status: &Status) -> bool {
     status.just_started && !status.quorum
 }
 
+/// Whether a node lacks only a leader, as it does for a moment when the last one restarts.
+fn is_electing(status: &Status) -> bool {
+    status.changing_leader && seen(status) * 2 > status.known_size
+}
+
 /// Why a node without a majority changes nothing, and what to do; none if it sees a majority.
 pub(crate) fn cut_off(status: &Status) -> Option<String> {
     if is_starting(status) {
         return Some(format!("{} has just started, and changes nothing until it has found a majority.", status.node));
+    }
+    if is_electing(status) {
+        return Some(format!("{} changes nothing until the servers have elected their next leader.", status.node));
     }
 
     let why = |name: &String| match status.members.iter().find(|member| member.name == *name) {

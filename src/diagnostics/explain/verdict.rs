@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::standing::{Standing, receipts};
 use super::when::moment;
-use super::{apps, attention, cut_off, is_starting, plural, selection, standings};
+use super::{apps, attention, cut_off, is_electing, is_starting, plural, selection, standings};
 use crate::admin::Deliveries;
 use crate::sys::clock;
 
@@ -121,7 +121,7 @@ pub(crate) fn alarms(status: &Status, app: Option<&str>, now: Wall) -> Vec<Probl
 
 fn no_majority(status: &Status) -> Option<ProblemStatus> {
     let mut problem = ProblemKind::NoMajority.about(&status.node, cut_off(status)?, "");
-    if is_starting(status) {
+    if is_starting(status) || is_electing(status) {
         problem.level = Level::Note;
     }
     Some(problem)
@@ -245,6 +245,17 @@ mod tests {
             assert_eq!(Verdict::of(&found), Verdict::Ok, "{found:?}");
             assert_eq!(found[0].kind, ProblemKind::NoMajority);
             assert!(!format!("{found:?}").contains("forget"), "{found:?}");
+        }
+    }
+
+    #[test]
+    fn change_of_leaders_is_a_note_only_while_most_servers_answer() {
+        for (changing_leader, known_size, level) in
+            [(true, 3, Level::Note), (false, 3, Level::Critical), (true, 4, Level::Critical)]
+        {
+            let members = vec![server(1, "alive", "up"), server(2, "alive", "up")];
+            let status = Status { members, known_size, changing_leader, quorum: false, ..site() };
+            assert_eq!(no_majority(&status).unwrap().level, level, "{changing_leader} {known_size}");
         }
     }
 

@@ -58,6 +58,9 @@ pub struct Status {
     /// Whether a majority of the cluster is alive and has a leader. Without one nothing is removed from DNS, and no
     /// handler runs.
     pub quorum: bool,
+    /// Whether the leader has gone a moment ago, and the next one is not known yet.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub changing_leader: bool,
     /// The leader, if there is one.
     pub leader: Option<LeaderStatus>,
     /// How many members the majority is counted from, dead or alive.
