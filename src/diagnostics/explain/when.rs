@@ -9,6 +9,7 @@ const DAY: Duration = Duration::from_secs(86_400);
 /// `02:16:54 UTC`, after the date if that is a day or more from now. A text in another format is returned as it is.
 pub(crate) fn clock(time: &str, now: Wall) -> String {
     let Some(wall) = Wall::from_rfc3339(time) else { return time.to_owned() };
+    let time = wall.rfc3339();
     let shown = if now.since(wall).max(wall.since(now)) < DAY { &time[11..19] } else { &time[..19] };
     format!("{} UTC", shown.replace('T', " "))
 }
@@ -16,10 +17,10 @@ pub(crate) fn clock(time: &str, now: Wall) -> String {
 /// The [`clock`] time and how long ago it was: `02:16:54 UTC (10 min ago)`. After a day, the seconds are left out.
 pub(crate) fn moment(time: &str, now: Wall) -> String {
     // Another node's clock may be ahead.
-    match Wall::from_rfc3339(time).filter(|wall| *wall <= now).map(|wall| now.since(wall)) {
-        None => clock(time, now),
-        Some(ago) if ago < DAY => format!("{} ({} ago)", clock(time, now), span(ago)),
-        Some(ago) => format!("{} UTC ({} ago)", time[..16].replace('T', " "), span(ago)),
+    let Some(wall) = Wall::from_rfc3339(time).filter(|wall| *wall <= now) else { return clock(time, now) };
+    match now.since(wall) {
+        ago if ago < DAY => format!("{} ({} ago)", clock(time, now), span(ago)),
+        ago => format!("{} UTC ({} ago)", wall.rfc3339()[..16].replace('T', " "), span(ago)),
     }
 }
 
@@ -31,7 +32,7 @@ pub(crate) fn with_clock_times(text: &str, now: Wall) -> String {
 /// `2026-02-09 (in 8 days)`
 pub(crate) fn day_to_come(time: &str, now: Wall) -> String {
     let Some(wall) = Wall::from_rfc3339(time) else { return time.to_owned() };
-    format!("{} (in {})", &time[..10], span(wall.since(now)))
+    format!("{} (in {})", &wall.rfc3339()[..10], span(wall.since(now)))
 }
 
 /// `12 s`, `10 min`, `3 h` or `5 days`.
@@ -59,6 +60,7 @@ mod tests {
             ("2026-01-26T11:00:00.000Z", "2026-01-26 11:00 UTC (5 days ago)"),
             ("2026-01-31T12:00:02.000Z", "12:00:02 UTC"),
             ("2026-02-02T12:00:02.000Z", "2026-02-02 12:00:02 UTC"),
+            ("2026-01-31T12+01", "11:00:00 UTC (1 h ago)"),
             ("soon", "soon"),
         ] {
             assert_eq!(moment(time, now), expected);
