@@ -65,7 +65,7 @@ impl Prober {
     /// Visits a service that is no website: connects as a TCP check does.
     pub(crate) async fn connect_at(&self, app: &App, address: IpAddr, port: u16) -> Result<(), Reply> {
         check_route(address)?;
-        let check = Check::Tcp(TcpCheck { host: address.to_string(), port });
+        let check = Check::Tcp(TcpCheck::new(address.to_string(), port));
         let app = App { check, timeout: app.timeout.max(MIN_TIMEOUT), ..app.clone() };
         match self.probe_with_certificate(&app, &mut Certificate::Unchecked).await {
             Ok(()) => Ok(()),

@@ -279,7 +279,10 @@ impl Prober {
                     let verdict = self.request(app, check, config, deadline, &mut doing, certificate).await;
                     verdict.map_err(|failure| self.redact_failure(app, failure))
                 }
-                Check::Tcp(check) => self.probe_tcp(app, check, deadline, &mut doing).await.map(|()| None),
+                Check::Tcp(check) => {
+                    let verdict = self.probe_tcp(app, check, deadline, &mut doing).await;
+                    verdict.map(|()| None).map_err(|failure| self.redact_failure(app, failure))
+                }
                 Check::Exec(check) => match self.commands.get(&app.name) {
                     Some(runs) => {
                         runs.ask(check, &self.secrets, &mut doing).await.map(|()| None).map_err(Failure::from_report)

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use picored_core::config::{App, TcpCheck};
 use picored_core::types::failure::Failure;
+use picored_core::types::text::truncate;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
@@ -16,6 +17,10 @@ use super::{Prober, connect, io_reason};
 
 /// How long a probe waits for something that a working service need not do.
 const BRIEF_WAIT: Duration = Duration::from_millis(300);
+/// How much of a greeting is searched for `expect_body`.
+const MAX_GREETING_BYTES: usize = 8 * 1024;
+/// How much of it a reason quotes.
+const MAX_QUOTED: usize = 80;
 
 impl Prober {
     /// Passes if a service runs at any address of the host. The caller enforces the `deadline`.
@@ -31,7 +36,10 @@ impl Prober {
         loop {
             let stream = connect(&check.host, &addresses, deadline, doing).await?;
             let peer = stream.peer_addr().map_err(|error| io_reason(&error))?;
-            let verdict = self.await_service(stream, &target, deadline, doing).await;
+            let verdict = match &check.expect_body {
+                Some(expected) => await_greeting(stream, expected, doing).await,
+                None => self.await_service(stream, &target, deadline, doing).await,
+            };
             addresses.retain(|address| *address != peer);
             if verdict.is_ok() || addresses.is_empty() {
                 return verdict.map_err(Failure::from);
@@ -68,6 +76,36 @@ impl Prober {
         }
         Ok(())
     }
+}
+
+/// Reads the service's greeting until that shows whether it is the `expected` one.
+async fn await_greeting(mut stream: TcpStream, expected: &str, doing: &mut &'static str) -> Result<(), String> {
+    *doing = "waiting for a greeting with `expect_body`";
+    let mut greeting = Vec::new();
+    while greeting.len() < MAX_GREETING_BYTES {
+        // A service that refuses its client often resets the connection right after its explanation.
+        let Ok(1..) = stream.read_buf(&mut greeting).await else { break };
+        match is_expected(&greeting, expected) {
+            Some(true) => return Ok(()),
+            Some(false) => break,
+            None => {}
+        }
+    }
+
+    if greeting.is_empty() {
+        return Err("connection closed without a greeting".into());
+    }
+    let greeting = String::from_utf8_lossy(&greeting);
+    Err(format!("greeting {:?}, expected {:?}", truncate(greeting.trim(), MAX_QUOTED), truncate(expected, MAX_QUOTED)))
+}
+
+/// Whether a greeting that begins with `start` is the `expected` one. `None` if that depends on its rest.
+fn is_expected(start: &[u8], expected: &str) -> Option<bool> {
+    // The text of a refusal with status 421 can have "220" in a date or an address.
+    if expected.len() == 3 && expected.bytes().all(|byte| byte.is_ascii_digit()) {
+        return Some(start.get(..expected.len())? == expected.as_bytes());
+    }
+    memchr::memmem::find(start, expected.as_bytes()).map(|_| true)
 }
 
 /// Whether the service speaks first. A relay such as docker's proxy accepts connections for a service that is down, and

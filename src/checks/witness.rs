@@ -24,7 +24,7 @@ static LOOKUPS: LazyLock<Arc<Lookups>> = LazyLock::new(Arc::default);
 impl Prober {
     /// Checks only that the host of `app`, which has a TCP check, accepts a connection. The timeout begins after the lookup.
     pub async fn reach(&self, app: &App) -> Result<(), String> {
-        let Check::Tcp(TcpCheck { host, port }) = &app.check else { return self.probe(app).await };
+        let Check::Tcp(TcpCheck { host, port, .. }) = &app.check else { return self.probe(app).await };
         let addresses = resolve(host).await.ok_or_else(|| format!("cannot resolve {host}"))?;
 
         match timeout(app.timeout, dial::connect(&addresses, *port, app.timeout)).await {

@@ -96,10 +96,7 @@ impl Template {
     pub fn website() -> Self {
         let app = App {
             publish: vec![published(0, 0)[0]],
-            ..App::new(
-                AppName::new("www").expect("a name"),
-                Check::Tcp(TcpCheck { host: "127.0.0.1".into(), port: 80 }),
-            )
+            ..App::new(AppName::new("www").expect("a name"), Check::Tcp(TcpCheck::new("127.0.0.1", 80)))
         };
         let api = Target::canonical("https://dns.example.org/zones").expect("a URL");
         let handler = Handler {

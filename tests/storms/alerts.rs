@@ -27,7 +27,7 @@ struct Site {
 impl Site {
     fn new(seed: u64, count: usize, notify_after: Duration, notify_ignore: Vec<&'static str>) -> Self {
         let mut template = without_holds();
-        template.witness = (count == 2).then(|| TcpCheck { host: "192.0.2.254".into(), port: 443 });
+        template.witness = (count == 2).then(|| TcpCheck::new("192.0.2.254", 443));
         template.handlers.push(Handler {
             name: "pager".parse().unwrap(),
             source: Source::Builtin("notify".into()),

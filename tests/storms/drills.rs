@@ -25,7 +25,7 @@ fn drill(site: &mut Simulation, machine: usize, result: DrillResult) {
 
 fn correct_check(site: &mut Simulation, machine: usize) {
     let mut config = site.running_config(machine);
-    config.apps[0].check = Check::Tcp(TcpCheck { host: "localhost".into(), port: 8000 });
+    config.apps[0].check = Check::Tcp(TcpCheck::new("localhost", 8000));
     site.reconfigure(machine, config).unwrap();
 }
 

@@ -16,7 +16,7 @@ fn first_server(seed: u64) -> Simulation {
     let mut template = Template::website();
     (template.seeds, template.expect, template.priorities) = (1, 2, vec![1, 2]);
     if seed.is_multiple_of(2) {
-        template.witness = Some(TcpCheck { host: "192.0.2.1".into(), port: 443 });
+        template.witness = Some(TcpCheck::new("192.0.2.1", 443));
     } else {
         template.two_node = TwoNode::TrustSurvivor;
     }

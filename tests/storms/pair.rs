@@ -39,7 +39,7 @@ pub(crate) fn pair_of(template: Template, seed: u64, layout: Layout, has_witness
         Layout::Single => template.apps[0].selection.mode = Mode::Single,
     }
     if has_witness {
-        template.witness = Some(TcpCheck { host: "192.0.2.1".into(), port: 443 });
+        template.witness = Some(TcpCheck::new("192.0.2.1", 443));
     } else {
         template.two_node = TwoNode::TrustSurvivor;
     }

@@ -19,7 +19,7 @@ fn layout(seed: u64) -> Simulation {
     let mut template = if rng.random_ratio(1, 3) { with_observers() } else { Template::website() };
     template.seeds = count.min(2);
     match rng.random_range(0..5) {
-        0 | 1 => template.witness = Some(TcpCheck { host: "192.0.2.254".into(), port: 443 }),
+        0 | 1 => template.witness = Some(TcpCheck::new("192.0.2.254", 443)),
         2 => template.two_node = TwoNode::TrustSurvivor,
         3 => template.two_node = TwoNode::Hold,
         _ => {}

@@ -17,7 +17,7 @@ fn template(seed: u64) -> Template {
     if seed.is_multiple_of(2) {
         Template { two_node: TwoNode::TrustSurvivor, ..without_holds() }
     } else {
-        Template { witness: Some(TcpCheck { host: "192.0.2.1".into(), port: 443 }), ..without_holds() }
+        Template { witness: Some(TcpCheck::new("192.0.2.1", 443)), ..without_holds() }
     }
 }
 

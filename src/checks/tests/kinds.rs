@@ -27,7 +27,7 @@ async fn closed_port_is_a_refusal_also_after_a_redirect() {
     let (closed, _socket) = closed_port();
     let server = Recorder::start(move |_| response(302, &format!("location: http://{closed}/\r\n"), ""));
 
-    assert!(failure(Check::Tcp(TcpCheck { host: "127.0.0.1".into(), port: closed.port() })).await.is_refusal());
+    assert!(failure(Check::Tcp(TcpCheck::new("127.0.0.1", closed.port()))).await.is_refusal());
     assert!(failure(http(&format!("http = 'http://{closed}/'"))).await.is_refusal());
 
     let redirected = failure(http(&format!("http = '{}', follow_redirects = true", server.origin()))).await;

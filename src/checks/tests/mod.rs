@@ -74,7 +74,7 @@ async fn probe(check: &HttpCheck, limit: Duration) -> Result<(), String> {
 }
 
 async fn probe_tcp(host: &str, port: u16, limit: Duration) -> Result<(), String> {
-    let app = app(Check::Tcp(TcpCheck { host: host.into(), port }), limit);
+    let app = app(Check::Tcp(TcpCheck::new(host, port)), limit);
     Prober::new(&[], Arc::default()).unwrap().probe(&app).await
 }
 
@@ -347,7 +347,7 @@ async fn a_port_that_closes_at_once_is_bad_unless_it_greets() {
     let port = closing_server(b"").await.port();
     let reason = "connection closed immediately, without data: is a service running behind this port?";
     assert_eq!(probe_tcp("127.0.0.1", port, PATIENT).await, Err(reason.into()));
-    let witness = app(Check::Tcp(TcpCheck { host: "127.0.0.1".into(), port }), PATIENT);
+    let witness = app(Check::Tcp(TcpCheck::new("127.0.0.1", port)), PATIENT);
     let prober = Prober::new(&[], Arc::default()).unwrap();
     assert_eq!(prober.reach(&witness).await, Ok(()), "the way to it is all that a witness shows");
     let port = closing_server(b"220 mail.example.org\r\n").await.port();
@@ -385,7 +385,7 @@ async fn a_tcp_check_says_what_was_wrong() {
 #[tokio::test]
 async fn abandoned_lookups_block_new_ones_until_one_finishes() {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
-    let check = TcpCheck { host: "localhost".into(), port: listener.local_addr().unwrap().port() };
+    let check = TcpCheck::new("localhost", listener.local_addr().unwrap().port());
     let app = app(Check::Tcp(check), SHORT);
     let prober = Prober::new(&[], Arc::default()).unwrap();
     let (answer, resolver) = oneshot::channel::<()>();

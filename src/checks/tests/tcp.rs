@@ -13,7 +13,7 @@ use crate::checks::answered::HAS_ANSWERED;
 /// A service that is frozen unless the test accepts a connection.
 async fn service() -> (TcpListener, App) {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
-    let check = TcpCheck { host: "127.0.0.1".into(), port: listener.local_addr().unwrap().port() };
+    let check = TcpCheck::new("127.0.0.1", listener.local_addr().unwrap().port());
     (listener, app(Check::Tcp(check), PATIENT))
 }
 
@@ -60,4 +60,30 @@ async fn reload_forgets_that_a_service_has_reacted() {
 
     prober.reload(stepping_prober(&[]));
     assert_eq!(prober.probe(&app).await, Ok(()));
+}
+
+#[tokio::test]
+async fn greeting_must_have_the_expected_text_or_begin_with_the_expected_code() {
+    for (expected, parts, verdict) in [
+        ("220", &["2", "20-mail.example.org\r\n"][..], Ok(())),
+        ("220", &["421 mail220.example.org\r\n"], Err(r#"greeting "421 mail220.example.org", expected "220""#)),
+        ("* OK", &["* ", "OK IMAP\r\n"], Ok(())),
+        ("MariaDB", &["X\0\0\0\n11.4.2-MariaDB\0"], Ok(())),
+        ("MariaDB-11", &["j\x04Host is blocked"], Err(r#"greeting "j\u{4}Host is blocked", expected "MariaDB-11""#)),
+        ("220", &[], Err("connection closed without a greeting")),
+    ] {
+        let (listener, mut app) = service().await;
+        let Check::Tcp(check) = &mut app.check else { panic!("another check") };
+        check.expect_body = Some(expected.into());
+        let greet = async {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            for part in parts {
+                stream.write_all(part.as_bytes()).await.unwrap();
+                tokio::task::yield_now().await;
+            }
+        };
+
+        let prober = stepping_prober(&[]);
+        assert_eq!(tokio::join!(prober.probe(&app), greet).0, verdict.map_err(String::from));
+    }
 }

@@ -266,7 +266,7 @@ async fn page_is_found_through_the_redirects_among_the_names_of_the_site() {
 #[tokio::test]
 async fn connection_is_tried_only_over_the_given_family() {
     let (server, (closed, _socket)) = (Recorder::start(|_| response(200, "", "")), closed_port());
-    let witness = TcpCheck { host: server.address().ip().to_string(), port: server.address().port() };
+    let witness = TcpCheck::new(server.address().ip().to_string(), server.address().port());
     for (question, expected) in [
         (Question::Port(server.address()), Connection::Accepted),
         (Question::Port(closed), Connection::Refused),

@@ -184,6 +184,15 @@ pub struct TcpCheck {
     pub host: String,
     /// The port, at least 1.
     pub port: u16,
+    /// A text that the service's greeting must contain. A status code must be its start.
+    pub expect_body: Option<String>,
+}
+
+impl TcpCheck {
+    /// A check that demands no greeting.
+    pub fn new(host: impl Into<String>, port: u16) -> Self {
+        Self { host: host.into(), port, expect_body: None }
+    }
 }
 
 /// A check by a command on this machine, run without a shell. It succeeds if the command exits with 0 in time.

@@ -187,7 +187,7 @@ impl Local {
 
     pub(crate) fn witness_status(&self) -> Option<WitnessStatus> {
         let witness = self.witness.as_ref()?;
-        let Check::Tcp(TcpCheck { host, port }) = &witness.app.check else { return None };
+        let Check::Tcp(TcpCheck { host, port, .. }) = &witness.app.check else { return None };
         let host = if host.contains(':') { format!("[{host}]") } else { host.clone() };
         Some(WitnessStatus { address: format!("{host}:{port}"), state: witness.health.state().as_str().into() })
     }

@@ -1,12 +1,13 @@
 //! Warns about checks that only get a redirect, speak the wrong protocol, cannot reach their socket or connect to a
 //! published name, and suggests the check to use instead.
 
+use std::net::IpAddr;
 use std::os::unix::fs::FileTypeExt;
 use std::sync::Arc;
 use std::time::Duration;
 
 use picored_core::config::warnings::asks_published_name;
-use picored_core::config::{App, Check, Config, HttpCheck};
+use picored_core::config::{App, Check, Config, HttpCheck, TcpCheck};
 use picored_core::types::text::printable;
 use picored_core::types::visit::Finding;
 use rustix::fs::{Access, access};
@@ -53,7 +54,7 @@ pub(super) async fn warnings(config: &Config) -> Vec<String> {
     let _ = tokio::time::timeout(TIMEOUT, all).await;
     found.sort();
     let found = found.into_iter().map(|(_, warning)| warning);
-    found.chain(apps.iter().filter_map(socket)).chain(prober.warnings()).collect()
+    found.chain(apps.iter().filter_map(socket)).chain(apps.iter().filter_map(tcp)).chain(prober.warnings()).collect()
 }
 
 /// Warns about checks that connect to a published name, unless that leads only to this server. `size` is the number of
@@ -69,6 +70,32 @@ pub(super) async fn published_names(config: &Config, size: usize) -> Vec<String>
         }
     }
     found
+}
+
+/// Warns about a TCP check that takes a refusal for health, or that gets its own server blocked.
+fn tcp(app: &App) -> Option<String> {
+    let Check::Tcp(TcpCheck { host, port, expect_body }) = &app.check else { return None };
+    let name = &app.name;
+    let is_loopback = host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback());
+    let greeting = match port {
+        3306 if !is_loopback => {
+            return Some(format!(
+                "the check of app {name} never logs in, so MariaDB and MySQL block this server after 100 checks at {host}: \
+                 check 127.0.0.1:3306, or use an `exec` check"
+            ));
+        }
+        21 | 25 | 587 => "220",
+        110 => "+OK",
+        143 => "* OK",
+        _ => return None,
+    };
+
+    expect_body.is_none().then(|| {
+        format!(
+            "the check of app {name} does not read the greeting, so it passes while the service turns all clients away: \
+             add expect_body = \"{greeting}\""
+        )
+    })
 }
 
 /// Warns about a Unix socket that the daemon cannot connect to.
@@ -151,6 +178,26 @@ mod tests {
             let header = host.map(|host| format!(", headers = {{ Host = \"{host}\" }}")).unwrap_or_default();
             let remedy = instead(&url.parse().unwrap(), &[], to);
             assert_eq!(remedy, Some(format!("http = \"{expected}\"{header}")), "{url} to {to}");
+        }
+    }
+
+    #[test]
+    fn tcp_check_is_doubted_only_at_a_mail_port_without_a_greeting_or_at_a_remote_database() {
+        for (keys, advice) in [
+            ("tcp = '127.0.0.1:25'", Some("add expect_body = \"220\"")),
+            ("tcp = 'localhost:143'", Some("add expect_body = \"* OK\"")),
+            ("tcp = '10.0.0.1:3306', expect_body = 'MariaDB'", Some("or use an `exec` check")),
+            ("tcp = '127.0.0.1:25', expect_body = '220'", None),
+            ("tcp = '127.0.0.1:993'", None),
+            ("tcp = '[::1]:3306'", None),
+            ("tcp = 'localhost:3306'", None),
+        ] {
+            let text = format!(
+                "[node]\nname = 'a'\nbind = '127.0.0.1:1'\n[cluster]\nname = 'b'\n\
+                 [[app]]\nname = 'mail'\npublish = ['192.0.2.1']\ncheck = {{ {keys} }}"
+            );
+            let warning = tcp(&Config::parse(&text).unwrap().apps[0]);
+            assert_eq!(warning.as_deref().and_then(|it| it.rsplit([':', ',']).next()).map(str::trim), advice, "{keys}");
         }
     }
 

@@ -38,7 +38,7 @@ fn settings(text: &str, port: u16) -> Settings {
         publish: vec![[192, 0, 2, 1].into()],
         rise: 1,
         fall: 1,
-        ..App::new(AppName::new("www").unwrap(), Check::Tcp(TcpCheck { host: "127.0.0.1".into(), port: 80 }))
+        ..App::new(AppName::new("www").unwrap(), Check::Tcp(TcpCheck::new("127.0.0.1", 80)))
     };
     let handler = Handler {
         timeout: Duration::from_secs(10),

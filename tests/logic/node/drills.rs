@@ -66,7 +66,7 @@ fn verdicts(net: &Net) -> ([bool; 3], [bool; 3]) {
 /// Lets a server check this port at its own address.
 fn change_check(net: &mut Net, machine: usize, port: u16) {
     let mut new = net.running_config(machine);
-    new.apps[0].check = config::Check::Tcp(TcpCheck { host: format!("192.0.2.{machine}"), port });
+    new.apps[0].check = config::Check::Tcp(TcpCheck::new(format!("192.0.2.{machine}"), port));
     net.reconfigure(machine, new).unwrap();
     net.run(30_000);
 }

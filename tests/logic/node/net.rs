@@ -93,7 +93,7 @@ impl Net {
     }
 
     pub(crate) fn set_witness(&mut self, has_witness: bool) {
-        self.configure(|it| it.witness = has_witness.then(|| TcpCheck { host: "192.0.2.254".into(), port: 443 }));
+        self.configure(|it| it.witness = has_witness.then(|| TcpCheck::new("192.0.2.254", 443)));
     }
 
     /// Starts `count` nodes and waits until they have settled.

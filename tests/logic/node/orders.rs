@@ -39,7 +39,7 @@ fn witness_that_a_reload_adds_lets_the_survivor_act() {
         net.settle(2);
         for machine in 0..2 {
             let mut config = net.running_config(machine);
-            config.witness = has_witness.then(|| TcpCheck { host: "192.0.2.254".into(), port: 443 });
+            config.witness = has_witness.then(|| TcpCheck::new("192.0.2.254", 443));
             net.reconfigure(machine, config).unwrap();
         }
         net.run(30_000);
@@ -225,7 +225,7 @@ fn version_that_is_no_longer_prepared_is_prepared_again() {
 fn witness_on_loopback_is_not_taken_for_the_other_server() {
     for (host, is_on_peer) in [("198.51.100.7", true), ("127.0.0.1", false)] {
         let mut net = Net::new(1);
-        net.configure(|it| it.witness = Some(TcpCheck { host: host.into(), port: 443 }));
+        net.configure(|it| it.witness = Some(TcpCheck::new(host, 443)));
         net.start(0);
         net.start_with(1, |settings| settings.apps[0].publish = vec![host.parse().unwrap()]);
         net.run(120_000);

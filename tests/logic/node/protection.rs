@@ -249,7 +249,7 @@ fn a_stop_becomes_a_failure_after_ten_minutes_unless_maintenance_came_first() {
 #[test]
 fn a_witness_on_the_other_server_does_not_count() {
     let host = picored_sim::published(0, 0)[0].to_string();
-    let net = site(2, |it| it.witness = Some(picored_core::config::TcpCheck { host, port: 443 }));
+    let net = site(2, |it| it.witness = Some(picored_core::config::TcpCheck::new(host, 443)));
     assert_eq!(text(&net, 0), "not protected: if web1 dies, it stays in DNS, because the witness of web2 is on web1");
 }
 

@@ -173,7 +173,7 @@ fn a_changed_check_keeps_the_verdict_until_its_first_results() {
     checks_begin(&mut net, 0, 3);
     // Two checks failed, and the third, which would mark the application down, is in progress.
     let mut new = as_started(&mut net, 0);
-    new.apps[0].check = Check::Tcp(TcpCheck { host: "127.0.0.1".into(), port: 81 });
+    new.apps[0].check = Check::Tcp(TcpCheck::new("127.0.0.1", 81));
     net.set_apps(0, true);
     net.reconfigure(0, new).unwrap();
     assert_eq!(net.checks.cancelled, [(0, net.checks.started[&0])], "its result is no longer needed");

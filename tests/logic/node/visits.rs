@@ -257,7 +257,7 @@ fn large_site_asks_each_address_from_four_servers_and_then_rests() {
 
 #[test]
 fn mail_server_gets_no_visits_and_they_can_be_turned_off() {
-    let smtp = Check::Tcp(TcpCheck { host: "127.0.0.1".into(), port: 25 });
+    let smtp = Check::Tcp(TcpCheck::new("127.0.0.1", 25));
     assert_eq!(run(site(1, |template| template.apps[0].check = smtp), 3, 60).visits.requests, 0);
 
     let mut net = site(1, |template| template.apps[0].check = http("http://127.0.0.1/"));

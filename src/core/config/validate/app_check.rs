@@ -51,8 +51,9 @@ pub(super) const KEYS: [&str; 24] = [
 /// A check has exactly one of these keys, its kind.
 const KINDS: [&str; 5] = ["http", "grpc", "tcp", "exec", "ttl"];
 /// The other keys, after the kinds that they belong to.
-const KEYS_OF: [(&[&str], &[&str]); 4] = [
-    (&["http"], &["method", "expect_status", "expect_body", "reject_body", "stream", "follow_redirects", "http2"]),
+const KEYS_OF: [(&[&str], &[&str]); 5] = [
+    (&["http"], &["method", "expect_status", "reject_body", "stream", "follow_redirects", "http2"]),
+    (&["http", "tcp"], &["expect_body"]),
     (
         &["http", "grpc"],
         &[
@@ -140,10 +141,16 @@ pub(super) fn check(app: &Table<'_>, secrets: &Secrets<'_>, findings: &mut Findi
     match kind {
         "http" => http(table, secrets, findings).map(Check::Http),
         "grpc" => grpc(table, secrets, findings).map(Check::Http),
-        "tcp" => target("tcp", &table.required("tcp", "\"127.0.0.1:5432\"", findings)?, findings).map(Check::Tcp),
+        "tcp" => tcp(table, findings).map(Check::Tcp),
         "exec" => exec_check::exec(table, findings).map(Check::Exec),
         _ => required_duration(table, "ttl", TTL_EXAMPLE, TTL_SHORTEST..=TTL_LONGEST, findings).map(Check::Ttl),
     }
+}
+
+fn tcp(table: &Table<'_>, findings: &mut Findings) -> Result<TcpCheck, Reported> {
+    let check = table.required("tcp", "\"127.0.0.1:5432\"", findings).and_then(|text| target("tcp", &text, findings));
+    let expect_body = body(table, "expect_body", findings)?;
+    Ok(TcpCheck { expect_body, ..check? })
 }
 
 /// `host:port`, `203.0.113.5:5432`, `[2001:db8::5]:5432`.
@@ -178,14 +185,14 @@ pub(super) fn target(key: &str, text: &Text<'_>, findings: &mut Findings) -> Res
     };
     match address {
         Some(address) => match not_dialable(address, Some(port)) {
-            None => Ok(TcpCheck { host: address.to_string(), port }),
+            None => Ok(TcpCheck::new(address.to_string(), port)),
             Some((what, _)) if address.is_unspecified() && key != "witness" => {
                 let loopback = if address.is_ipv4() { "127.0.0.1" } else { "[::1]" };
                 report(&format!("has {what}"), &format!("write \"{loopback}:{port}\""))
             }
             Some((what, help)) => report(&format!("has {what}"), &help),
         },
-        None if is_resolvable(host) => Ok(TcpCheck { host: host.to_ascii_lowercase(), port }),
+        None if is_resolvable(host) => Ok(TcpCheck::new(host.to_ascii_lowercase(), port)),
         None => report("has no name or address", form),
     }
 }

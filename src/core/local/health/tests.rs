@@ -8,7 +8,7 @@ use crate::config::TcpCheck;
 use crate::types::name::AppName;
 
 fn app() -> App {
-    App::new(AppName::new("www").unwrap(), Check::Tcp(TcpCheck { host: "127.0.0.1".into(), port: 80 }))
+    App::new(AppName::new("www").unwrap(), Check::Tcp(TcpCheck::new("127.0.0.1", 80)))
 }
 
 /// Runs checks on a virtual clock until `until_ms`. `answer` gets the start of each check, and returns whether it

@@ -27,7 +27,10 @@ pub(super) fn shared_digest(check: &Check) -> ShortDigest {
 pub(super) fn of(check: &Check) -> String {
     match check {
         Check::Http(check) => http_text(check),
-        Check::Tcp(TcpCheck { host, port }) => format!("Tcp(TcpCheck {{ host: {host:?}, port: {port} }})"),
+        Check::Tcp(TcpCheck { host, port, expect_body }) => {
+            let greeting = expect_body.as_ref().map(|text| format!(", expect_body: {text:?}")).unwrap_or_default();
+            format!("Tcp(TcpCheck {{ host: {host:?}, port: {port}{greeting} }})")
+        }
         Check::Exec(ExecCheck { program, arguments, user, env }) => {
             format!(
                 "Exec(ExecCheck {{ program: {program:?}, arguments: {arguments:?}, user: {user:?}, env: {env:?} }})"

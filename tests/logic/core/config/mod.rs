@@ -156,7 +156,7 @@ fn the_sample_gives_its_values() {
     assert_eq!(tls.server_name, url::Host::Domain("shop.example.org".to_owned()));
     assert_eq!(tls.trust, Trust::CaFile("/etc/picored/ca.pem".into()));
     assert_eq!(shop.check.port(), 443);
-    assert_eq!(database.check, Check::Tcp(TcpCheck { host: "::1".into(), port: 5432 }));
+    assert_eq!(database.check, Check::Tcp(TcpCheck::new("::1", 5432)));
 
     let [acme, other, own] = &config.registries[..] else { panic!("{:?}", config.registries) };
     assert_eq!((acme.prefix.as_str(), acme.redirects.len(), &acme.ca_file), ("ghcr.io/acme", 1, &None));
