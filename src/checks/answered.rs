@@ -1,220 +1,251 @@
-//! Remembers what has answered an application's check, so that its later silence can count as a failure.
+//! Holds the steps of all checks, and persists their facts in the journal.
 //!
-//! Silence alone proves nothing: a working service may ignore a half-close, and port 443 may exist only at a CDN. The memory
-//! is in the journal, because a restart of picored would otherwise put a frozen service back into DNS. Used by the prober.
+//! A reload forgets no fact, because every push reloads, and would put a broken server back into DNS. Only
+//! `picored reload --forget` does. Used by the prober.
 
 use std::collections::BTreeMap;
-use std::fmt::Display;
+use std::fmt;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
+use picored_core::config::App;
 use picored_core::types::name::AppName;
 use tokio::time::Instant;
 
+use super::step::{Fact, Step};
 use crate::storage::journal::{Journal, Values};
 
+/// Its value is a JSON object from `APP/PLACE`, followed by one of [`SUFFIXES`], to an address.
 const JOURNAL_KEY: &str = "answered";
-/// The end of the places of [`Target::page`].
-const PAGE: &str = "/page";
-/// A slow page misses the timeout now and then, but not for this long.
-const MAX_SLOW_PAUSE: Duration = Duration::from_secs(60);
+/// A suffix stands before those that it ends with.
+const SUFFIXES: [(Fact, &str); 5] = [
+    (Fact::BrokenPage, "/broken/page"),
+    (Fact::Page, "/page"),
+    (Fact::VerifiedCertificate, "/certificate"),
+    (Fact::UnexpiredCertificate, "/unexpired"),
+    (Fact::Answer, ""),
+];
 
 /// What a failure says if it rests on this memory.
-pub(super) const HAS_ANSWERED: &str = "it has answered before; `picored reload` forgets that";
+pub(super) const HAS_ANSWERED: &str = "it has worked before; if this is intended, run `picored reload --forget`";
 
-/// Something that a check asks.
-pub(super) struct Target {
-    /// An application has one place for each step of its check, so no server can make the memory grow.
-    place: String,
-    address: String,
+/// Which step of a check this is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Place {
+    /// The configured check, after this many redirects.
+    Check(usize),
+    /// The request with the site's name is the first of these, and its redirects are the others.
+    Name(usize),
+    /// The connection to the visitors' ports.
+    Ports,
 }
 
-impl Target {
-    /// The `address` that the check of `app` asks in this `step`, such as after a number of redirects.
-    pub(super) fn new(app: &AppName, step: impl Display, address: String) -> Self {
-        Self { place: format!("{app}/{step}"), address }
-    }
-
-    /// This target's certificate, which counts as having answered once it has been verified.
-    pub(super) fn certificate(&self) -> Self {
-        Self { place: format!("{}/certificate", self.place), address: self.address.clone() }
-    }
-
-    /// The site that has answered in this target's place, although it has another name.
-    pub(super) fn other_site(&self) -> Self {
-        Self { place: format!("{}/other-site", self.place), address: self.address.clone() }
-    }
-
-    /// This target's page while it has answered only with errors for a long time. A reload does not forget that either.
-    fn broken_page(&self) -> Self {
-        Self { place: format!("{}/broken{PAGE}", self.place), address: self.address.clone() }
-    }
-
-    /// The page behind this target's port, which a reload does not forget. An operator may close a port on purpose, but a web
-    /// server that accepts a request and never responds has a frozen application.
-    pub(super) fn page(&self) -> Self {
-        Self { place: format!("{}{PAGE}", self.place), address: self.address.clone() }
+impl Place {
+    fn parse(text: &str) -> Option<Self> {
+        match text.strip_prefix("name/") {
+            Some(number) => number.parse().ok().map(Self::Name),
+            None if text == "ports" => Some(Self::Ports),
+            None => text.parse().ok().map(Self::Check),
+        }
     }
 }
+
+impl fmt::Display for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Check(number) => write!(f, "{number}"),
+            Self::Name(number) => write!(f, "name/{number}"),
+            Self::Ports => f.write_str("ports"),
+        }
+    }
+}
+
+/// A step of an application's check, and the address that it asks.
+pub(super) struct Target<'a> {
+    pub(super) app: &'a AppName,
+    pub(super) place: Place,
+    pub(super) address: String,
+}
+
+/// The facts of each step of one application, at some moment.
+pub(super) struct Facts(Vec<(Place, BTreeMap<Fact, String>)>);
 
 #[derive(Default)]
 pub(super) struct Answered {
     journal: Option<Journal>,
-    state: Mutex<State>,
+    apps: Mutex<BTreeMap<AppName, Memory>>,
 }
 
 #[derive(Default)]
-struct State {
-    /// The address that has answered in each place.
-    addresses: BTreeMap<String, String>,
-    /// When it last did so, or was first asked by this process.
-    times: BTreeMap<String, Instant>,
-    /// Until when nothing is demanded of a place: a slow page, an untrusted certificate, another site, or a name that the check covers.
-    excused: BTreeMap<String, Instant>,
+struct Memory {
+    steps: BTreeMap<Place, Step>,
+    /// Until when the check is known to get the same page as the site's name.
+    same_page_until: Option<Instant>,
 }
 
 impl Answered {
     /// Continues with what `values`, the content of `journal`, have.
     pub(super) fn restore(journal: Journal, values: &Values) -> Self {
-        let stored = values.get(JOURNAL_KEY).and_then(|value| serde_json::from_slice(value).ok());
-        let state = State { addresses: stored.unwrap_or_default(), ..State::default() };
-        Self { journal: Some(journal), state: Mutex::new(state) }
+        let stored = values.get(JOURNAL_KEY).map_or_else(BTreeMap::new, |value| decode(value));
+        Self { journal: Some(journal), apps: Mutex::new(stored) }
     }
 
-    pub(super) fn contains(&self, target: &Target) -> bool {
-        self.state().addresses.get(&target.place) == Some(&target.address)
+    /// Lets `change` read and change the step of `target`.
+    pub(super) fn update<T>(&self, target: &Target<'_>, change: impl FnOnce(&mut Step) -> T) -> T {
+        let mut apps = self.apps();
+        let step = apps.entry(target.app.clone()).or_default().steps.entry(target.place).or_default();
+        step.move_to(&target.address);
+
+        let before = step.facts.clone();
+        let result = change(step);
+        if step.facts != before {
+            self.persist(&apps);
+        }
+        result
     }
 
-    /// Records a response of the page of `target`, and returns whether it has had nothing but errors for `limit`. That is stored,
-    /// or a restart would put a broken server back into DNS for so long.
-    pub(super) fn is_broken(&self, target: &Target, is_error: bool, limit: Duration) -> bool {
-        let broken = target.broken_page();
-        if !is_error {
-            self.forget(&broken);
-            return false;
+    /// What the steps of `app` know now.
+    pub(super) fn facts(&self, app: &AppName) -> Facts {
+        let apps = self.apps();
+        let steps = apps.get(app).into_iter().flat_map(|memory| &memory.steps);
+        Facts(steps.map(|(place, step)| (*place, step.facts.clone())).collect())
+    }
+
+    /// Gives a step that knows nothing about its address what other steps have `known` about it. An edit of the check's path
+    /// can change the number of redirects before an expired certificate, which must go on failing.
+    pub(super) fn inherit(&self, target: &Target<'_>, known: &Facts) {
+        let mut inherited = Vec::new();
+        for (place, facts) in &known.0 {
+            for (fact, _) in facts.iter().filter(|(_, address)| **address == target.address) {
+                if *place == target.place {
+                    return;
+                }
+                inherited.push(*fact);
+            }
+        }
+        self.update(target, |step| inherited.into_iter().for_each(|fact| step.record(fact)));
+    }
+
+    pub(super) fn set_same_page(&self, app: &AppName, until: Option<Instant>) {
+        self.apps().entry(app.clone()).or_default().same_page_until = until;
+    }
+
+    pub(super) fn is_same_page(&self, app: &AppName, now: Instant) -> bool {
+        self.apps().get(app).and_then(|memory| memory.same_page_until).is_some_and(|until| now < until)
+    }
+
+    /// Drops the applications that are not `configured`, and ends the pauses in which a check asks less.
+    pub(super) fn reconfigure(&self, configured: &[App]) {
+        let mut apps = self.apps();
+        let count = apps.len();
+        apps.retain(|name, _| configured.iter().any(|app| app.name == *name));
+        for memory in apps.values_mut() {
+            memory.same_page_until = None;
+            memory.steps.values_mut().for_each(Step::retry_certificate);
         }
 
-        self.state().times.insert(broken.place.clone(), Instant::now());
-        let since = *self.state().times.entry(target.page().place).or_insert_with(Instant::now);
-        if since.elapsed() >= limit {
-            self.record(&broken);
-        }
-        self.contains(&broken)
-    }
-
-    /// Whether the page of `target` is broken, if it has had an error within `limit` and no other response since.
-    pub(super) fn after_recent_error(&self, target: &Target, limit: Duration) -> Option<bool> {
-        let broken = target.broken_page();
-        let is_broken = self.contains(&broken);
-
-        let mut state = self.state();
-        if is_broken {
-            state.times.entry(broken.place.clone()).or_insert_with(Instant::now);
-        }
-        (state.times.get(&broken.place)?.elapsed() < limit).then_some(is_broken)
-    }
-
-    fn forget(&self, target: &Target) {
-        let mut state = self.state();
-        state.times.remove(&target.place);
-        if state.addresses.remove(&target.place).is_some() {
-            self.persist(&state);
-        }
-    }
-
-    pub(super) fn record(&self, target: &Target) {
-        let mut state = self.state();
-        state.times.insert(target.place.clone(), Instant::now());
-
-        let before = state.addresses.insert(target.place.clone(), target.address.clone());
-        if before.as_ref() != Some(&target.address) {
-            self.persist(&state);
-        }
-    }
-
-    /// Records a response of `page`.
-    pub(super) fn record_page(&self, page: &Target, is_slow: bool) {
-        self.record(page);
-        self.excuse(page, if is_slow { MAX_SLOW_PAUSE } else { Duration::ZERO });
-    }
-
-    pub(super) fn excuse(&self, target: &Target, time: Duration) {
-        self.state().excused.insert(target.place.clone(), Instant::now() + time);
-    }
-
-    pub(super) fn is_excused(&self, target: &Target) -> bool {
-        self.state().excused.get(&target.place).is_some_and(|until| Instant::now() < *until)
-    }
-
-    /// Whether `page` has responded before, and should do so now.
-    pub(super) fn is_due(&self, page: &Target) -> bool {
-        self.contains(page) && !self.is_excused(page)
-    }
-
-    /// Forgets all but the pages.
-    pub(super) fn forget_ports(&self) {
-        let mut state = self.state();
-        let before = state.addresses.len();
-        state.addresses.retain(|place, _| place.ends_with(PAGE));
-        state.times.retain(|place, _| place.ends_with(PAGE));
-        state.excused.retain(|place, _| place.ends_with(PAGE));
-        if state.addresses.len() != before {
-            self.persist(&state);
+        if apps.len() != count {
+            self.persist(&apps);
         }
     }
 
-    fn persist(&self, state: &State) {
+    /// Forgets all but the pages. An operator may close a port on purpose, but a web server that accepts a request and never
+    /// responds has a frozen application.
+    pub(super) fn forget(&self) {
+        let mut apps = self.apps();
+        for step in apps.values_mut().flat_map(|memory| memory.steps.values_mut()) {
+            step.facts.retain(|fact, _| matches!(fact, Fact::Page | Fact::BrokenPage));
+        }
+        self.persist(&apps);
+    }
+
+    fn persist(&self, apps: &BTreeMap<AppName, Memory>) {
         if let Some(journal) = &self.journal {
-            let value = serde_json::to_vec(&state.addresses).expect("plain data has a JSON form");
-            drop(journal.write(JOURNAL_KEY.to_owned(), Some(value)));
+            drop(journal.write(JOURNAL_KEY.to_owned(), Some(encode(apps))));
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    fn apps(&self) -> MutexGuard<'_, BTreeMap<AppName, Memory>> {
+        self.apps.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn encode(apps: &BTreeMap<AppName, Memory>) -> Vec<u8> {
+    let mut stored = BTreeMap::new();
+    for (app, memory) in apps {
+        for (place, step) in &memory.steps {
+            for (fact, suffix) in SUFFIXES {
+                stored.extend(step.facts.get(&fact).map(|address| (format!("{app}/{place}{suffix}"), address)));
+            }
+        }
+    }
+    serde_json::to_vec(&stored).expect("plain data has a JSON form")
+}
+
+fn decode(value: &[u8]) -> BTreeMap<AppName, Memory> {
+    let parse = |key: &str| {
+        let (app, rest) = key.split_once('/')?;
+        let (fact, place) = SUFFIXES.iter().find_map(|(fact, suffix)| Some((*fact, rest.strip_suffix(suffix)?)))?;
+        Some((AppName::new(app).ok()?, Place::parse(place)?, fact))
+    };
+
+    let mut apps = BTreeMap::<_, Memory>::new();
+    for (key, address) in serde_json::from_slice::<BTreeMap<String, String>>(value).unwrap_or_default() {
+        if let Some((app, place, fact)) = parse(&key) {
+            apps.entry(app).or_default().steps.entry(place).or_default().facts.insert(fact, address);
+        }
+    }
+    apps
 }
 
 #[cfg(test)]
 mod tests {
+    use picored_core::config::{Check, TcpCheck};
+
     use super::*;
 
-    #[tokio::test]
-    async fn page_with_lasting_errors_stays_broken_through_a_restart_until_it_answers() {
-        const LIMIT: Duration = Duration::from_secs(3600);
-        let target = Target::new(&"www".parse().unwrap(), 1, "http://www.example.org".into());
-        let before = Answered::default();
-        assert!(!before.is_broken(&target, true, LIMIT));
-        assert!(before.is_broken(&target, true, Duration::ZERO));
+    const STORED: &str = concat!(
+        r#"{"mail/0":"127.0.0.1:25","www/1":"http://a.example","www/1/broken/page":"http://a.example","#,
+        r#""www/1/certificate":"https://a.example","www/1/page":"http://a.example","www/name/2/unexpired":"https://a.example","#,
+        r#""www/ports":"80 and 443"}"#
+    );
 
-        let directory = tempfile::tempdir().unwrap();
-        let (journal, mut values) = Journal::open(&directory.path().join("journal"), &[7; 32]).unwrap();
-        values.insert(JOURNAL_KEY.to_owned(), serde_json::to_vec(&before.state().addresses).unwrap());
-        let after = Answered::restore(journal, &values);
-        after.forget_ports();
-        assert_eq!(after.after_recent_error(&target, LIMIT), Some(true));
-        assert!(after.is_broken(&target, true, LIMIT));
-        assert_eq!(after.after_recent_error(&target, Duration::ZERO), None);
+    fn restored() -> Answered {
+        Answered { journal: None, apps: Mutex::new(decode(STORED.as_bytes())) }
+    }
 
-        assert!(!after.is_broken(&target, false, LIMIT));
-        assert_eq!(after.after_recent_error(&target, LIMIT), None);
-        assert!(!after.is_broken(&target, true, LIMIT));
-        assert_eq!(after.after_recent_error(&target, LIMIT), Some(false));
+    fn stored(answered: &Answered) -> String {
+        String::from_utf8(encode(&answered.apps())).unwrap()
+    }
+
+    fn facts(answered: &Answered, place: Place, address: &str) -> Vec<Fact> {
+        let target = Target { app: &"www".parse().unwrap(), place, address: address.into() };
+        answered.inherit(&target, &answered.facts(target.app));
+        answered.update(&target, |step| SUFFIXES.map(|it| it.0).into_iter().filter(|it| step.has(*it)).collect())
     }
 
     #[test]
-    fn slow_page_is_due_after_a_pause_and_a_quick_one_at_once() {
-        let answered = Answered::default();
-        let page = Target::new(&"www".parse().unwrap(), 1, "http://www.example.org".into()).page();
-        assert!(!answered.is_due(&page));
+    fn stored_facts_open_whole() {
+        let answered = restored();
+        assert_eq!(facts(&answered, Place::Check(1), "http://a.example"), [Fact::BrokenPage, Fact::Page, Fact::Answer]);
+        assert_eq!(facts(&answered, Place::Ports, "80 and 443"), [Fact::Answer]);
+        assert_eq!(stored(&answered), STORED);
+    }
 
-        answered.record_page(&page, true);
-        assert!(!answered.is_due(&page));
-        answered.state().excused.values_mut().for_each(|until| *until -= MAX_SLOW_PAUSE);
-        assert!(answered.is_due(&page));
+    #[test]
+    fn facts_follow_their_address_to_another_step() {
+        let answered = restored();
+        let certificate = [Fact::VerifiedCertificate, Fact::UnexpiredCertificate];
+        assert_eq!(facts(&answered, Place::Check(3), "https://a.example"), certificate);
+        assert_eq!(facts(&answered, Place::Check(1), "https://b.example"), []);
+    }
 
-        answered.record_page(&page, true);
-        answered.record_page(&page, false);
-        assert!(answered.is_due(&page));
+    #[test]
+    fn reload_drops_only_removed_applications_and_forgetting_keeps_only_pages() {
+        let answered = restored();
+        answered.reconfigure(&[App::new("www".parse().unwrap(), Check::Tcp(TcpCheck::new("localhost", 1)))]);
+        assert_eq!(stored(&answered), STORED.replace(r#""mail/0":"127.0.0.1:25","#, ""));
+
+        answered.forget();
+        assert_eq!(stored(&answered), r#"{"www/1/broken/page":"http://a.example","www/1/page":"http://a.example"}"#);
     }
 }

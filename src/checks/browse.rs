@@ -8,11 +8,13 @@ use picored_core::config::{App, Check, Reach, TcpCheck, Trust};
 use picored_core::permissions::policy::closed_range;
 use picored_core::types::certificate::Certificate;
 use picored_core::types::visit::Reply;
-use url::Url;
+use url::{Position, Url};
 
 use super::Prober;
 use super::compare::{READ_BYTES, title};
-use super::visit::{MIN_TIMEOUT, NoResponse, request_at, source_for};
+use super::fetch::{MIN_TIMEOUT, NoResponse};
+use super::http::Reading;
+use super::visit::{request_at, source_for};
 use super::walk::{End, Route, Walk};
 
 /// One visit of a website.
@@ -42,20 +44,22 @@ impl Prober {
         let mut url = request.url.clone();
         url.set_query(request.cache_buster);
 
-        let route = Route {
-            address,
-            trust: request.trust,
-            header: None,
-            is_within_site: &|host| request.names.iter().any(|name| name == host),
-            cache_buster: request.cache_buster,
-            kept_bytes: READ_BYTES,
-            body_wait: None,
+        let within_site = |from: &Url, mut to: Url| {
+            // The target may be cached too. But a redirect that only strips the query would repeat forever.
+            if to.query().is_none() && to[..Position::AfterPath] != from[..Position::AfterPath] {
+                to.set_query(request.cache_buster);
+            }
+            request.names.iter().any(|name| Some(name.as_str()) == to.host_str()).then_some(to)
         };
-        let first = self.fetch(app, &request_at(&url, address, request.trust), READ_BYTES).await.map_err(reply)?;
-        let Walk { url, answer, end, .. } = self.walk(app, &route, url, first).await;
+        let reading = Reading::Keep { bytes: READ_BYTES, wait: None };
+        let route = Route { choose: &within_site, header: None, reading };
+
+        let first = request_at(&url, address, request.trust);
+        let answer = self.fetch(app, &first, reading).await.map_err(reply)?;
+        let Walk { request, answer, end, .. } = self.walk(app, &route, first, answer).await;
 
         let place = match end {
-            End::Page | End::TooManyRedirects => url.path().to_owned(),
+            End::Page | End::TooManyRedirects => request.url.path().to_owned(),
             End::OtherSite(host) => host,
             End::Failed(failure) => return Err(reply(failure)),
         };

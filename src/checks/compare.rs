@@ -12,12 +12,12 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use picored_core::config::site_names::SiteNames;
 use picored_core::config::{App, CheckMethod, CheckTls, HttpCheck, HttpOptions, Trust};
 use picored_core::types::visit::{Finding, OtherPage};
-use url::{Host, Position};
+use url::{Position, Url};
 
 use super::Prober;
 use super::browse::title_text;
-use super::http::Answer;
-use super::request::MAX_REDIRECTS;
+use super::http::{Answer, Reading};
+use super::walk::{End, Route, Walk};
 use super::welcome::is_welcome_page;
 
 /// How much of a body is read. Half of that is compared, so that the length of a repeated name does not move the end.
@@ -33,11 +33,14 @@ pub(super) fn title(page: &str) -> Option<&str> {
     Some(&page[start..start + length])
 }
 
-/// A response, and the request that got it.
-struct Page {
-    check: HttpCheck,
-    status: u16,
+/// The responses to a request and its redirects.
+struct Pages {
+    /// The digest of each, in order.
+    digests: Vec<u64>,
+    /// The last one's digest, status and request.
     digest: u64,
+    status: u16,
+    check: HttpCheck,
 }
 
 /// The requests of one comparison.
@@ -60,26 +63,26 @@ impl Prober {
         let it = Comparison { prober: self, app, check, hosts };
 
         let follows = check.options.redirects.is_some() || check.options.follows_within_site;
-        let own = async || Some(it.pages(own_host, follows).await?.pop()?.digest);
+        let own = async || Some(it.pages(own_host, follows).await?.digest);
         let seen = own().await?;
         // A published name without a site of its own is only the target of a CNAME, and the check names the real site.
         let default = match visible.domain() {
-            Some(_) => it.pages(NO_NAME, false).await.and_then(|pages| Some(pages.first()?.digest)),
+            Some(_) => it.pages(NO_NAME, false).await.map(|pages| pages.digest),
             None => None,
         };
         let (mut other, mut is_complete) = (None, true);
         for name in names {
             let host = check.url.port().map_or_else(|| name.clone(), |port| format!("{name}:{port}"));
             match it.pages(&host, true).await {
-                Some(pages) if pages.iter().any(|page| page.digest == seen) => return Some(Finding::Right),
-                Some(pages) if Some(pages.first()?.digest) == default => {}
-                Some(mut pages) => other = other.or(Some((name, host, pages.pop()?))),
+                Some(pages) if pages.digests.contains(&seen) => return Some(Finding::Right),
+                Some(pages) if pages.digests.first() == default.as_ref() => {}
+                Some(pages) => other = other.or(Some((name, host, pages))),
                 None => is_complete = false,
             }
         }
         let Some((name, host, page)) = other else { return is_complete.then_some(Finding::Right) };
         // In this order, backends that take turns do not look like two stable sites.
-        if it.pages(&host, true).await?.pop()?.digest != page.digest || own().await? != seen {
+        if it.pages(&host, true).await?.digest != page.digest || own().await? != seen {
             return None;
         }
         let host = page.check.visible_url()[Position::BeforeHost..Position::AfterPort].to_owned();
@@ -94,16 +97,21 @@ impl Prober {
 
 impl Comparison<'_> {
     /// The response to the check's request with `host`, and if it `follows` them, to each redirect within the site.
-    async fn pages(&self, host: &str, follows: bool) -> Option<Vec<Page>> {
+    async fn pages(&self, host: &str, follows: bool) -> Option<Pages> {
+        let names = SiteNames::from_iter(&self.hosts);
+        let within_site = |_: &Url, to: Url| (follows && names.contains(to.host_str()?)).then_some(to);
+        let reading = Reading::Keep { bytes: if self.check.stream { 0 } else { READ_BYTES }, wait: None };
+        let route = Route { choose: &within_site, header: None, reading };
+
         let first = self.request(host);
-        let (mut pages, mut next) = (Vec::new(), Some(first.clone()));
-        while let Some(check) = next.take().filter(|_| pages.len() <= MAX_REDIRECTS) {
-            let answer = self.prober.fetch(self.app, &check, if check.stream { 0 } else { READ_BYTES }).await.ok()?;
-            let hop = answer.redirect.as_ref().filter(|_| follows).and_then(|it| it.follow(&first, &check).ok());
-            next = hop.map(|hop| hop.check).filter(|next| self.is_within_site(next));
-            pages.push(Page { check, status: answer.status, digest: digest(&answer, &self.hosts) });
+        let answer = self.prober.fetch(self.app, &first, reading).await.ok()?;
+        let Walk { request, answer, earlier, end } = self.prober.walk(self.app, &route, first, answer).await;
+        if matches!(end, End::Failed(_)) {
+            return None;
         }
-        Some(pages)
+
+        let digests = Vec::from_iter(earlier.iter().chain([&answer]).map(|it| digest(it, &self.hosts)));
+        Some(Pages { digest: *digests.last()?, digests, status: answer.status, check: request })
     }
 
     /// The check with another `Host`. Its other headers and its credentials are meant for its own site alone.
@@ -120,12 +128,6 @@ impl Comparison<'_> {
         let name = check.visible_url().host().filter(|_| check.tls.is_some()).map(|host| host.to_owned());
         check.tls = name.map(|server_name| CheckTls { server_name, trust: Trust::Anyone });
         check
-    }
-
-    /// Whether `next` stays at the check's address, and asks for one of the hosts, with or without `www`.
-    fn is_within_site(&self, next: &HttpCheck) -> bool {
-        let host = next.visible_url().host().as_ref().map(Host::to_string).unwrap_or_default();
-        next.url.host() == self.check.url.host() && SiteNames::from_iter(&self.hosts).contains(&host)
     }
 }
 

@@ -14,13 +14,13 @@ use tokio::time::{Instant, timeout};
 use url::Url;
 
 use super::Prober;
-use super::http::MAX_BODY_BYTES;
+use super::http::Reading;
 use super::visit::{request_at, request_for};
 use super::walk::{End, Route, Walk};
 use crate::net::{dial, tls};
 
-/// The limit for a body, which may be an endless stream.
-const BODY_WAIT: Duration = Duration::from_secs(2);
+/// The limits for a body, which may be an endless stream.
+const READING: Reading = Reading::Keep { bytes: 64 * 1024, wait: Some(Duration::from_secs(2)) };
 
 /// A GET, and where to send it.
 pub(crate) struct Request<'a> {
@@ -46,7 +46,7 @@ pub(crate) struct Response {
     /// What was asked for.
     pub(crate) url: Url,
     pub(crate) status: u16,
-    /// As much as a check reads.
+    /// Its start.
     pub(crate) body: Vec<u8>,
     /// Where it redirects to.
     pub(crate) redirect: Option<Url>,
@@ -65,26 +65,16 @@ impl Prober {
         let mut check = address.map_or_else(|| request_for(url, trust), |address| request_at(url, address, trust));
         check.headers.extend(header.map(|(name, value)| (name.to_owned(), value.to_owned())));
         // Pages are compared by their bodies, even if they redirect.
-        check.options.redirects = None;
+        let mut first = check.clone();
+        first.options.redirects = None;
 
         let start = Instant::now();
-        let answer = self.fetch_within(app, &check, MAX_BODY_BYTES, Some(BODY_WAIT)).await.map_err(|it| it.failure)?;
-        let Walk { url, answer, earlier, end } = match address {
-            Some(address) => {
-                let route = Route {
-                    address,
-                    trust,
-                    header,
-                    is_within_site: follows,
-                    cache_buster: None,
-                    kept_bytes: MAX_BODY_BYTES,
-                    body_wait: Some(BODY_WAIT),
-                };
-                self.walk(app, &route, url.clone(), answer).await
-            }
-            None => Walk { url: url.clone(), answer, earlier: Vec::new(), end: End::Page },
-        };
+        let answer = self.fetch(app, &first, READING).await.map_err(|it| it.failure)?;
+        let choose = |_: &Url, to: Url| (address.is_some() && follows(to.host_str()?)).then_some(to);
+        let route = Route { choose: &choose, header, reading: READING };
+        let Walk { request, answer, earlier, end } = self.walk(app, &route, check, answer).await;
 
+        let url = request.visible_url();
         Ok(Response {
             status: answer.status,
             body: answer.body,

@@ -12,10 +12,12 @@ mod compare;
 mod connection;
 mod credentials;
 mod exec;
+mod fetch;
 mod http;
 pub(crate) mod look;
 mod request;
 mod site_redirect;
+mod step;
 mod tcp;
 mod timer;
 mod visit;
@@ -45,7 +47,7 @@ use self::answered::Answered;
 use self::connection::{connect, io_failure, io_reason, is_own_end};
 use self::credentials::Credentials;
 use self::exec::Runs;
-use self::http::{Redirect, Request, Transport};
+use self::http::{Reading, Redirect, Request, Transport};
 pub use self::request::Mistake;
 use self::site_redirect::Route;
 use self::timer::Timer;
@@ -211,16 +213,22 @@ impl Prober {
         Self { secrets, ..self }
     }
 
-    /// Restores what has answered the checks from `values`, the content of `journal`, and persists it there from now on.
-    pub fn persist_in(&mut self, journal: Journal, values: &Values) {
+    /// Restores what has answered the checks of `apps` from `values`, the content of `journal`, and persists it there from now on.
+    pub fn persist_in(&mut self, journal: Journal, values: &Values, apps: &[App]) {
         self.answered = Arc::new(Answered::restore(journal, values));
+        self.answered.reconfigure(apps);
     }
 
-    /// Becomes the prober of a reloaded config, and forgets which ports have answered. So an operator can end a failure after
-    /// closing a port or replacing a service on purpose.
-    pub fn reload(&mut self, new: Self) {
-        self.answered.forget_ports();
+    /// Becomes the prober of a reloaded config with these `apps`, and keeps what has answered their checks.
+    pub fn reload(&mut self, new: Self, apps: &[App]) {
+        self.answered.reconfigure(apps);
         *self = Self { answered: self.answered.clone(), ..new };
+    }
+
+    /// Forgets which ports, services and certificates have worked. So an operator can end a failure after closing a port or
+    /// replacing a service on purpose.
+    pub fn forget(&self) {
+        self.answered.forget();
     }
 
     /// A prober for an application that is published under these `names`, and that visitors ask for at these `ports`.
@@ -230,8 +238,8 @@ impl Prober {
     }
 
     /// Probes `app` once; it must be one of the applications passed to `new`. `Err` is a short reason for the operator.
-    /// The configured check finishes within the application's `timeout`. So does each of the two steps that may follow it:
-    /// the redirects, and the visitors' way through the web server. Dropping the future cancels the probe.
+    /// The configured check finishes within the application's `timeout`. So does each step that may follow it: the redirects,
+    /// a CDN's way and the visitors' way through the web server. Dropping the future cancels the probe.
     pub async fn probe(&self, app: &App) -> Result<(), String> {
         self.probe_with_certificate(app, &mut Certificate::Unchecked).await.map_err(|failure| failure.text)
     }
@@ -311,10 +319,11 @@ impl Prober {
             let (check, config) = (check.clone(), config.clone());
             asked.spawn(async move {
                 let mut doing = "connecting";
+                let reading = Reading::Judge(Instant::now() + limit);
                 let work = async {
                     let stream = TcpStream::connect(address).await.map_err(|error| io_reason(&error))?;
                     let transport = Transport::tcp(stream, &check.options).await?;
-                    let request = Request { check: &check, secrets: &[], kept_bytes: 0, body_wait: None };
+                    let request = Request { check: &check, secrets: &[], reading };
                     http::ask(&request, config, transport, &mut doing).await.map_err(|failure| failure.text)?.verdict
                 };
                 let verdict = timer.timeout(limit, pin!(work)).await;

@@ -3,17 +3,21 @@
 
 use std::sync::Arc;
 
-use picored_core::config::{App, Check, CheckProtocol, HttpCheck, HttpOptions, ProxyProtocol};
+use picored_core::config::{App, Check, CheckProtocol, HttpCheck, HttpOptions, ProxyProtocol, Trust};
 use picored_core::types::certificate::Certificate;
 use picored_core::types::failure::Failure;
+use picored_core::types::time::Wall;
 use picored_core::types::visit::Finding;
 use rustls::sign::SingleCertAndKey;
 use tokio::time::{Instant, timeout_at};
 
-use super::http::{self, Answer, Hop, Redirect, Request, Transport};
+use super::answered::{Place, Target};
+use super::http::{self, Answer, Hop, Reading, Redirect, Request, Transport};
 use super::site_redirect::{Arrival, Route};
+use super::step::Fact;
 use super::{Prober, connect};
 use crate::net::tls;
+use crate::sys::clock;
 
 /// The maximum number of redirects that a probe follows.
 pub(super) const MAX_REDIRECTS: usize = 5;
@@ -47,7 +51,7 @@ impl Prober {
         certificate: &mut Certificate,
     ) -> Result<Option<Redirect>, Failure> {
         let mut hop: Option<Box<Hop>> = None;
-        for _ in 0..=MAX_REDIRECTS {
+        for redirects in 0..=MAX_REDIRECTS {
             let current = hop.as_ref().map_or(check, |hop| &hop.check);
             let explain = |reason: String| match hop.as_ref().map(|hop| &hop.other_origin) {
                 None => reason,
@@ -62,8 +66,11 @@ impl Prober {
             if let Some(tls) = &current.tls
                 && current.visible_url().host() == check.visible_url().host()
             {
+                let address = current.visible_url().origin().ascii_serialization();
+                let target = Target { app: &app.name, place: Place::Check(redirects), address };
+                let end = self.record_certificate(&target, &tls.trust, answer.end);
                 let expiring = |until| Certificate::Expiring { host: tls.server_name.to_string(), until };
-                *certificate = answer.end.map_or(Certificate::Fine, expiring);
+                *certificate = end.map_or(Certificate::Fine, expiring);
             }
             let Some(redirect) = answer.redirect.as_ref().filter(|_| check.options.redirects.is_some()) else {
                 // A check that passes without any certificate of its own name has none that could expire.
@@ -83,6 +90,18 @@ impl Prober {
             hop = Some(next);
         }
         Err(format!("more than {MAX_REDIRECTS} redirects").into())
+    }
+
+    /// Records a certificate that `trust` has accepted, and returns its `end` if that is worth a warning.
+    fn record_certificate(&self, target: &Target<'_>, trust: &Trust, end: Option<Wall>) -> Option<Wall> {
+        self.answered.inherit(target, &self.answered.facts(target.app));
+        self.answered.update(target, |step| {
+            // After an edit of the check, the same certificate may be behind a redirect.
+            if *trust != Trust::Anyone {
+                step.record(Fact::VerifiedCertificate);
+            }
+            step.judge_dates(end, clock::now())
+        })
     }
 
     /// Sends the request of `app` once. If the server does not understand it, tries the other protocols.
@@ -152,7 +171,8 @@ impl Prober {
         }
         let config = config.map(|config| http::with_alpn(config, options));
         let transport = self.open(app, check, deadline, doing).await?;
-        http::ask(&Request { check, secrets: &secrets, kept_bytes: 0, body_wait: None }, config, transport, doing).await
+        http::ask(&Request { check, secrets: &secrets, reading: Reading::Judge(deadline) }, config, transport, doing)
+            .await
     }
 
     /// Connects to the check's socket or host.

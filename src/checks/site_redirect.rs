@@ -1,29 +1,28 @@
 //! Looks behind the redirect with which a check has passed, because a web server redirects without its application.
 //!
-//! The operator has not asked for these requests, so only clear evidence fails the check: a server error, the silence of a
-//! target that has answered before, or the expiry of a certificate that was valid. They stay on this server and among the
-//! site's names. They carry no secret, because they accept a certificate that only a CDN trusts. Called by the prober.
+//! The operator has not asked for these requests, so only clear evidence fails the check, and `step` says what that is. They
+//! stay on this server and among the site's names. They carry no secret, because they accept a certificate that only a CDN
+//! trusts. Called by the prober.
 
 use std::pin::pin;
-use std::time::Duration;
 
 use picored_core::config::site_names::SiteNames;
 use picored_core::config::{App, CheckMethod, CheckTls, HttpCheck, Trust};
 use picored_core::types::certificate::Certificate;
-use picored_core::types::failure::{CertificateFault, Failure, FailureKind};
+use picored_core::types::failure::{Failure, FailureKind};
 use tokio::time::Instant;
+use url::Url;
 
 use super::Prober;
-use super::answered::{HAS_ANSWERED, Target};
-use super::http::{self, Answer, MAX_BODY_BYTES, Redirect, Request};
-use super::request::MAX_REDIRECTS;
+use super::answered::{Facts, HAS_ANSWERED, Place, Target};
+use super::fetch::NoResponse;
+use super::http::{Answer, Reading, Redirect};
+use super::step::{Fault, Outcome, Response, Verdict};
+use super::walk::{self, End, Trail};
+use crate::sys::clock;
 
-/// nginx's strictest rate limit admits one request in a minute.
-const MAX_RATE_LIMIT_PAUSE: Duration = Duration::from_secs(65);
-/// Some web servers log each failed handshake, so a certificate that is not trusted is tried only this often.
-const VERIFICATION_PAUSE: Duration = Duration::from_secs(3600);
-/// The same for a certificate with other names. This is shorter, because the site may get its own at any time.
-const OTHER_SITE_PAUSE: Duration = Duration::from_secs(60);
+/// What a CDN adds to a request that has reached it over HTTPS.
+const FORWARDED_HTTPS: (&str, &str) = ("x-forwarded-proto", "https");
 
 /// Why the requests are made.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -35,10 +34,10 @@ pub(super) enum Route {
 }
 
 impl Route {
-    fn target(self, app: &App, step: usize, origin: String) -> Target {
+    const fn place(self, redirects: usize) -> Place {
         match self {
-            Self::Redirect => Target::new(&app.name, step, origin),
-            Self::Name => Target::new(&app.name, format_args!("name/{step}"), origin),
+            Self::Redirect => Place::Check(redirects),
+            Self::Name => Place::Name(redirects),
         }
     }
 
@@ -58,9 +57,60 @@ pub(super) enum Arrival {
     Redirect(String),
 }
 
+/// The redirects of one check so far.
+struct Chain {
+    route: Route,
+    names: SiteNames,
+    trail: Trail,
+    started: Instant,
+    /// What the steps knew then. An earlier request can displace the facts that a later one needs.
+    known: Facts,
+}
+
+/// One request behind a redirect.
+struct Hop<'a> {
+    request: HttpCheck,
+    target: Target<'a>,
+    is_other_page: bool,
+    /// When the first of the redirects was followed.
+    started: Instant,
+}
+
+impl Hop<'_> {
+    fn is_unverified(&self) -> bool {
+        self.request.tls.as_ref().is_some_and(|tls| tls.trust == Trust::Anyone)
+    }
+
+    fn skip_verification(&mut self) {
+        self.request.tls = self.request.tls.take().map(|tls| CheckTls { trust: Trust::Anyone, ..tls });
+    }
+
+    fn outcome(&self, app: &App, result: &Result<Answer, NoResponse>) -> Outcome {
+        let answer = match result {
+            Ok(answer) => answer,
+            Err(NoResponse { failure, is_connected }) => {
+                return match failure.kind {
+                    FailureKind::Certificate { fault, .. } => Outcome::Certificate(fault),
+                    FailureKind::Timeout if *is_connected => Outcome::Silence,
+                    _ => Outcome::Unreachable,
+                };
+            }
+        };
+
+        Outcome::Response(Response {
+            status: answer.status,
+            is_from_nginx: answer.is_from_nginx,
+            is_other_page: self.is_other_page,
+            is_slow: self.started.elapsed() > app.timeout / 2,
+            is_verified: self.request.tls.is_some() && !self.is_unverified(),
+            has_bad_body: answer.verdict.is_err(),
+        })
+    }
+}
+
 impl Prober {
     /// Follows `redirect`, the response to `check`. The redirects share a `timeout` of their own, so that two pages which
-    /// each fit into it do not fail together. Sets `certificate` if a verified one expires soon.
+    /// each fit into it do not fail together. Sets `certificate` if one expires soon.
     pub(super) async fn follow_within_site(
         &self,
         app: &App,
@@ -69,184 +119,137 @@ impl Prober {
         mut redirect: Redirect,
         certificate: &mut Certificate,
     ) -> Result<Arrival, Failure> {
-        let started = Instant::now();
-        let mut visited = vec![check.clone()];
-        for redirects in 1..=MAX_REDIRECTS {
-            let next = self.next_request(app, check, &visited[redirects - 1], &redirect);
-            // A site that waits for a cookie redirects in a circle.
-            let Some(next) = next.filter(|next| visited.iter().all(|it| it.visible_url() != next.visible_url())) else {
-                break;
-            };
-            let origin = next.visible_url().origin().ascii_serialization();
-            let explain = |reason: String| route.explain(&origin, &reason);
-            let target = route.target(app, redirects, origin.clone());
-            let page = target.page();
-            if self.answered.is_excused(&target.other_site()) {
-                break;
+        let mut chain = Chain {
+            route,
+            names: self.site_names(check),
+            trail: Trail::new(check.clone()),
+            started: Instant::now(),
+            known: self.answered.facts(&app.name),
+        };
+        while let Some(mut hop) = self.next_hop(app, &mut chain, &redirect) {
+            let (verdict, result) = self.visit_with_any_certificate(app, &mut hop).await;
+            if let (Ok(answer), Some(tls)) = (&result, &hop.request.tls) {
+                let end = self.answered.update(&hop.target, |step| step.judge_dates(answer.end, clock::now()));
+                if let Some(until) = end.filter(|_| *certificate == Certificate::Fine) {
+                    *certificate = Certificate::Expiring { host: tls.server_name.to_string(), until };
+                }
             }
 
-            let mut is_connected = false;
-            let deadline = started + app.timeout;
-            let answer = match self.visit_with_any_certificate(app, &next, &target, deadline, &mut is_connected).await {
-                Ok(answer) => answer,
-                Err(failure) if has_expired(&failure) => return Err(failure.map_text(explain)),
-                // A CDN speaks HTTP to this site, and port 443 has only another one, whose failure must remove no server.
-                Err(failure) if is_of_other_site(&failure) => {
-                    self.answered.excuse(&target.other_site(), OTHER_SITE_PAUSE);
-                    break;
-                }
-                Err(failure) if is_connected && failure.kind == FailureKind::Timeout => {
-                    if self.answered.is_due(&page) {
-                        return Err(failure.map_text(explain));
+            match (verdict, result) {
+                (Verdict::Pass, Ok(Answer { redirect: Some(further), .. })) => redirect = further,
+                (Verdict::Pass, _) => return Ok(Arrival::Page),
+                (Verdict::Unknown | Verdict::Untrusted, _) => break,
+                (Verdict::Fail(fault), result) => {
+                    let may_be_other_site = hop.is_unverified() && fault != Fault::Unreachable;
+                    if may_be_other_site && self.serves_cdn(app, &chain).await {
+                        return Ok(Arrival::Page);
                     }
-                    break;
+                    return Err(failure(fault, result).map_text(|reason| route.explain(&hop.target.address, &reason)));
                 }
-                Err(failure) if self.answered.contains(&target) => {
-                    return Err(failure.map_text(|reason| explain(format!("{reason} ({HAS_ANSWERED})"))));
-                }
-                Err(_) => break,
-            };
-            if let Some((tls, until)) = next.tls.as_ref().zip(answer.end)
-                && *certificate == Certificate::Fine
-            {
-                *certificate = Certificate::Expiring { host: tls.server_name.to_string(), until };
             }
-
-            // A rate limit lets only some checks through to a dead application, and the others must not count as its recovery.
-            if answer.status == 429
-                && let Some(is_broken) = self.answered.after_recent_error(&target, MAX_RATE_LIMIT_PAUSE)
-            {
-                let failure = explain("status 429, and a server error for each request that gets through".to_owned());
-                return if is_broken { Err(failure.into()) } else { Ok(Arrival::Page) };
-            }
-
-            let is_other_page = route == Route::Name || next.url.path() != check.url.path();
-            let is_error = (500..600).contains(&answer.status);
-            let is_broken = self.answered.is_broken(&target, is_error, MAX_RATE_LIMIT_PAUSE);
-            if is_other_page && !is_broken && may_be_rate_limit(&answer) {
-                return Ok(Arrival::Page);
-            }
-            if is_error {
-                return Err(explain(format!("status {}", answer.status)).into());
-            }
-
-            // A page that needs nearly the whole timeout would miss it now and then, although the site works.
-            let is_slow = started.elapsed() > app.timeout / 2;
-            self.answered.record_page(&page, is_slow);
-            if !is_slow {
-                self.answered.record(&target);
-            }
-            let Some(further) = answer.redirect else { return Ok(Arrival::Page) };
-            redirect = further;
-            visited.push(next);
         }
         Ok(Arrival::Redirect(redirect.location))
     }
 
-    /// The request that follows `redirect`, the response to `current`. `None` if it would say nothing about this site.
-    fn next_request(
-        &self,
-        app: &App,
-        check: &HttpCheck,
-        current: &HttpCheck,
-        redirect: &Redirect,
-    ) -> Option<HttpCheck> {
-        let hop = redirect.follow(check, current).ok()?;
+    fn site_names(&self, check: &HttpCheck) -> SiteNames {
+        let own = check.visible_url();
+        let own_hosts = own.host_str().into_iter().chain(check.url.host_str()).chain(["localhost"]);
+        own_hosts.chain(self.published_names.iter().map(String::as_str)).collect()
+    }
+
+    /// The request that follows `redirect`, the response to the last one of `chain`. `None` if it would say nothing about
+    /// this site.
+    fn next_hop<'a>(&self, app: &'a App, chain: &mut Chain, redirect: &Redirect) -> Option<Hop<'a>> {
+        let Chain { route, ref names, ref mut trail, started, ref known } = *chain;
+        let within_site = |_: &Url, to: Url| names.contains(to.host_str()?).then_some(to);
+        let mut request = trail.follow(redirect, &within_site).ok()?;
+        let (_, earlier) = trail.requests().split_last()?;
         let has_secret = self.redact(app, redirect.location.clone()) != redirect.location;
-        if has_secret || !self.is_within_site(check, &hop.check) || leaves_own_port(check, &hop.check) {
+        if has_secret || leaves_own_port(&earlier[0], &request) {
             return None;
         }
 
-        let mut next = hop.check;
-        if next.method != CheckMethod::Head {
-            next.method = CheckMethod::Get;
+        let origin = request.visible_url().origin();
+        let target =
+            Target { app: &app.name, place: route.place(earlier.len()), address: origin.ascii_serialization() };
+        // A quick redirect says nothing about a slow login at the same address.
+        if earlier.iter().all(|it| it.visible_url().origin() != origin) {
+            self.answered.inherit(&target, known);
         }
-        Some(next)
+        if self.answered.update(&target, |step| step.is_other_site(Instant::now())) {
+            return None;
+        }
+
+        // The operator has chosen `reject_body` for the check's own page, and a login may have that text while it works.
+        let is_other_page = route == Route::Name || request.url.path() != earlier[0].url.path();
+        request.options.reject_body.take_if(|_| is_other_page);
+        request.expect_body = None;
+        Some(Hop { request, target, is_other_page, started })
     }
 
-    fn is_within_site(&self, check: &HttpCheck, next: &HttpCheck) -> bool {
-        let own = check.visible_url();
-        let own_hosts = own.host_str().into_iter().chain(check.url.host_str()).chain(["localhost"]);
-        let names = SiteNames::from_iter(own_hosts.chain(self.published_names.iter().map(String::as_str)));
-        next.url.host() == check.url.host() && next.visible_url().host_str().is_some_and(|host| names.contains(host))
-    }
-
-    /// Like [`Self::visit_target`], but a certificate fails only by expiring after it has been valid. certbot often renews it on
-    /// only one of the servers. A trusted one for other names is an error if the site has never had its own. Any other
-    /// fault may be an origin certificate that the operator has installed for a CDN.
-    async fn visit_with_any_certificate(
-        &self,
-        app: &App,
-        check: &HttpCheck,
-        target: &Target,
-        deadline: Instant,
-        is_connected: &mut bool,
-    ) -> Result<Answer, Failure> {
-        let Some(tls) = check.tls.as_ref().filter(|tls| tls.trust != Trust::Anyone) else {
-            return self.visit_target(app, check, deadline, is_connected).await;
-        };
-
-        let certificate = target.certificate();
-        if !self.answered.is_excused(&certificate) && self.config(&tls.trust).await.is_ok() {
-            match self.visit_target(app, check, deadline, is_connected).await {
-                Ok(answer) => {
-                    self.answered.record(&certificate);
-                    return Ok(answer);
-                }
-                Err(failure) if has_expired(&failure) && self.answered.contains(&certificate) => return Err(failure),
-                Err(failure) if is_of_other_site(&failure) && !self.answered.contains(&certificate) => {
-                    return Err(failure);
-                }
-                Err(Failure { kind: FailureKind::Certificate { .. }, .. }) => {
-                    self.answered.excuse(&certificate, VERIFICATION_PAUSE);
-                }
-                Err(failure) => return Err(failure),
+    /// Sends the request of `hop`, and verifies the certificate unless that has recently failed.
+    async fn visit_with_any_certificate(&self, app: &App, hop: &mut Hop<'_>) -> (Verdict, Result<Answer, NoResponse>) {
+        if let Some(tls) = &hop.request.tls {
+            let should_verify = self.answered.update(&hop.target, |step| step.should_verify(Instant::now()));
+            if !should_verify || self.config(&tls.trust).await.is_err() {
+                hop.skip_verification();
             }
         }
 
-        *is_connected = false;
-        let unverified = HttpCheck { tls: Some(CheckTls { trust: Trust::Anyone, ..tls.clone() }), ..check.clone() };
-        self.visit_target(app, &unverified, deadline, is_connected).await
+        let (verdict, result) = self.visit_hop(app, hop).await;
+        if verdict != Verdict::Untrusted {
+            return (verdict, result);
+        }
+        hop.skip_verification();
+        self.visit_hop(app, hop).await
     }
 
-    /// Sends one request without secrets and without a client certificate.
-    async fn visit_target(
-        &self,
-        app: &App,
-        check: &HttpCheck,
-        deadline: Instant,
-        is_connected: &mut bool,
-    ) -> Result<Answer, Failure> {
-        let mut doing = "resolving the name";
-        let work = async {
-            let config = match &check.tls {
-                Some(tls) => Some(http::with_alpn(self.config(&tls.trust).await?, &check.options)),
-                None => None,
-            };
-            let transport = self.open(app, check, deadline, &mut doing).await?;
-            *is_connected = true;
-            // Only the status counts, but many applications log an error if their client leaves before the body.
-            let body_wait = Some(app.timeout / 4);
-            let request = Request { check, secrets: &[], kept_bytes: MAX_BODY_BYTES, body_wait };
-            http::ask(&request, config, transport, &mut doing).await
+    async fn visit_hop(&self, app: &App, hop: &Hop<'_>) -> (Verdict, Result<Answer, NoResponse>) {
+        let reading = Reading::Search(app.timeout / 4);
+        let result = self.fetch_within(app, &hop.request, reading, app.timeout, hop.started.elapsed()).await;
+        let outcome = hop.outcome(app, &result);
+        (self.answered.update(&hop.target, |step| step.judge(outcome, Instant::now())), result)
+    }
+
+    /// Whether the last plain request of the chain gets a page if it comes from a CDN.
+    ///
+    /// The CDN then speaks HTTP to the site, and port 443 may have only another one. The names in an untrusted certificate cannot
+    /// tell, because a site's own self-signed certificate often lacks them too.
+    async fn serves_cdn(&self, app: &App, Chain { names, trail, .. }: &Chain) -> bool {
+        let Some(plain) = trail.requests().iter().rfind(|it| it.tls.is_none()) else { return false };
+        let mut request = HttpCheck { method: CheckMethod::Get, expect_body: None, ..plain.clone() };
+        request.headers.push((FORWARDED_HTTPS.0.to_owned(), FORWARDED_HTTPS.1.to_owned()));
+
+        // A redirect to the same page, or to another name, is what the web server says to everybody.
+        let over_http = |from: &Url, mut to: Url| {
+            to.set_scheme("http").and_then(|()| to.set_port(from.port())).ok()?;
+            (to.host() == from.host() && to.path() != from.path()).then_some(to)
         };
-        let answer = self.timer.timeout(deadline.saturating_duration_since(Instant::now()), pin!(work)).await;
-        answer.unwrap_or_else(|| Err(Failure::timeout(format!("timed out after {:?} {doing}", app.timeout))))
+        let reading = Reading::Search(app.timeout / 4);
+        let route = walk::Route { choose: &over_http, header: Some(FORWARDED_HTTPS), reading };
+        let visit = async {
+            let answer = self.fetch(app, &request, reading).await.ok()?;
+            Some(self.walk(app, &route, request.clone(), answer).await)
+        };
+
+        let Some(Some(walk)) = self.timer.timeout(app.timeout, pin!(Box::pin(visit))).await else { return false };
+        match walk.end {
+            End::Page => walk.answer.status < 500 && walk.answer.status != 429 && walk.answer.verdict.is_ok(),
+            End::OtherSite(login) => !names.contains(&login),
+            End::TooManyRedirects | End::Failed(_) => false,
+        }
     }
 }
 
-const fn has_expired(failure: &Failure) -> bool {
-    matches!(failure.kind, FailureKind::Certificate { fault: CertificateFault::Expired, .. })
-}
-
-const fn is_of_other_site(failure: &Failure) -> bool {
-    matches!(failure.kind, FailureKind::Certificate { fault: CertificateFault::WrongName, .. })
-}
-
-/// A login page often has a rate limit that the checks exceed, and nginx then answers with 503. It reports a dead application
-/// with 502 or 504.
-const fn may_be_rate_limit(answer: &Answer) -> bool {
-    answer.status == 503 && answer.is_from_nginx
+/// Describes the `fault` that was found in `result`.
+fn failure(fault: Fault, result: Result<Answer, NoResponse>) -> Failure {
+    match (fault, result) {
+        (Fault::Silence, Err(error)) => error.failure,
+        (_, Err(error)) => error.failure.map_text(|reason| format!("{reason} ({HAS_ANSWERED})")),
+        (Fault::BadBody, Ok(Answer { verdict: Err(reason), .. })) => reason.into(),
+        (Fault::ErrorsBehindRateLimit, _) => "status 429, and a server error for each request that gets through".into(),
+        (_, Ok(answer)) => format!("status {}", answer.status).into(),
+    }
 }
 
 /// Whether a check of the application's own port or socket is sent to the proxy in front of it. The application has then

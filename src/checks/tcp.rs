@@ -10,10 +10,11 @@ use picored_core::types::failure::Failure;
 use picored_core::types::text::truncate;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
-use super::answered::Target;
-use super::{Prober, connect, io_reason};
+use super::answered::{Place, Target};
+use super::step::Fact;
+use super::{Prober, Timer, connect, io_reason};
 
 /// How long a probe waits for something that a working service need not do.
 const BRIEF_WAIT: Duration = Duration::from_millis(300);
@@ -31,13 +32,16 @@ impl Prober {
         deadline: Instant,
         doing: &mut &'static str,
     ) -> Result<(), Failure> {
-        let target = Target::new(&app.name, 0, format!("{}:{}", check.host, check.port));
+        let target =
+            Target { app: &app.name, place: Place::Check(0), address: format!("{}:{}", check.host, check.port) };
         let mut addresses = self.resolve(&app.name, &check.host, check.port, doing).await?;
         loop {
             let stream = connect(&check.host, &addresses, deadline, doing).await?;
             let peer = stream.peer_addr().map_err(|error| io_reason(&error))?;
             let verdict = match &check.expect_body {
-                Some(expected) => await_greeting(stream, expected, doing).await,
+                Some(expected) => {
+                    await_greeting(stream, expected, doing).await.inspect(|()| self.record_answer(&target))
+                }
                 None => self.await_service(stream, &target, deadline, doing).await,
             };
             addresses.retain(|address| *address != peer);
@@ -50,13 +54,13 @@ impl Prober {
     async fn await_service(
         &self,
         mut stream: TcpStream,
-        target: &Target,
+        target: &Target<'_>,
         deadline: Instant,
         doing: &mut &'static str,
     ) -> Result<(), String> {
         *doing = "checking that the connection stays open";
-        if has_greeting(&mut stream, deadline).await? {
-            self.answered.record(target);
+        if has_greeting(self.timer, &mut stream, deadline).await? {
+            self.record_answer(target);
             return Ok(());
         }
 
@@ -66,15 +70,19 @@ impl Prober {
             let _ = stream.shutdown().await;
             let _ = stream.read(&mut [0]).await;
         };
-        if self.answered.contains(target) {
-            *doing = "waiting for the service to react (it has answered before; `picored reload` forgets that)";
+        if self.answered.update(target, |step| step.has(Fact::Answer)) {
+            *doing = "waiting for the service to react (it has worked before; if this is intended, run `picored reload --forget`)";
             reaction.await;
         } else if self.timer.timeout(brief_wait(deadline), pin!(reaction)).await.is_some() {
             // Only a prompt reaction counts. A service that closes idle connections on a timer would meet the whole
             // timeout by chance, and then fail most later checks.
-            self.answered.record(target);
+            self.record_answer(target);
         }
         Ok(())
+    }
+
+    fn record_answer(&self, target: &Target<'_>) {
+        self.answered.update(target, |step| step.record(Fact::Answer));
     }
 }
 
@@ -110,12 +118,12 @@ fn is_expected(start: &[u8], expected: &str) -> Option<bool> {
 
 /// Whether the service speaks first. A relay such as docker's proxy accepts connections for a service that is down, and
 /// closes them as soon as it finds out. A real server either waits for the client, or sends a greeting before it closes.
-async fn has_greeting(stream: &mut TcpStream, deadline: Instant) -> Result<bool, String> {
-    let ended = match timeout(brief_wait(deadline), stream.read(&mut [0])).await {
-        Err(_) => return Ok(false),
-        Ok(Ok(1..)) => return Ok(true),
-        Ok(Ok(0)) => "connection closed".to_owned(),
-        Ok(Err(error)) => io_reason(&error),
+async fn has_greeting(timer: Timer, stream: &mut TcpStream, deadline: Instant) -> Result<bool, String> {
+    let ended = match timer.timeout(brief_wait(deadline), pin!(stream.read(&mut [0]))).await {
+        None => return Ok(false),
+        Some(Ok(1..)) => return Ok(true),
+        Some(Ok(0)) => "connection closed".to_owned(),
+        Some(Err(error)) => io_reason(&error),
     };
     Err(format!("{ended} immediately, without data: is a service running behind this port?"))
 }

@@ -10,24 +10,22 @@ use picored_core::boundary::visit::{Question, Site, Visit};
 use picored_core::config::site_names::SiteNames;
 use picored_core::config::{App, CheckTls, HttpCheck, HttpOptions, Reach, Trust};
 use picored_core::permissions::policy::closed_range;
-use picored_core::types::failure::{CertificateFault, Failure, FailureKind};
 use picored_core::types::visit::{AddressResult, Finding, Grade, Page, Reply};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::timeout;
 use url::{Position, Url};
 
 use super::compare::{READ_BYTES, distinctive_digest, title};
-use super::http::{self, Answer, Request, Transport};
-use super::walk::{Route, Walk};
-use super::{Prober, connect, witness};
-use crate::net::{interfaces, tls};
+use super::fetch::MIN_TIMEOUT;
+use super::http::{Answer, Reading};
+use super::walk::{End, Route, Walk};
+use super::{Prober, witness};
+use crate::net::interfaces;
 
-/// The shortest timeout of a request. A home page on another server can take longer than a local health endpoint.
-pub(super) const MIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a test visit waits for a page's text. A home page that streams without end must still count as an answer.
 const BODY_WAIT: Duration = Duration::from_secs(1);
 
-/// A response, with the URL that a visitor would have asked for.
-type Response = (Url, Answer);
+/// A response, with its request.
+type Response = (HttpCheck, Answer);
 
 impl Prober {
     /// Answers the question of `visit`.
@@ -46,7 +44,7 @@ impl Prober {
                         None => (Reply::NoRoute, None),
                     };
                     let page = match response {
-                        Some(response) => self.follow_redirects(app, site, address, response).await,
+                        Some(response) => self.follow_redirects(app, site, response).await,
                         None => None,
                     };
                     // A web server redirects without its application. A final 4xx may only ask for a login.
@@ -124,14 +122,14 @@ impl Prober {
         let answering = Vec::from_iter(results.iter_mut().filter(|it| it.reply.grade() > Grade::Bad));
         let [first, _, ..] = &answering[..] else { return };
         // The system's roots take memory, so a site without HTTPS must not load them.
-        if self.fetch(app, &request_at(url, first.address, &Trust::Anyone), 0).await.is_err() {
+        if self.fetch(app, &request_at(url, first.address, &Trust::Anyone), Reading::HEAD).await.is_err() {
             return;
         }
 
         let mut has_valid = false;
         let mut invalid = Vec::new();
         for result in answering {
-            match self.fetch(app, &request_at(url, result.address, trust), 0).await {
+            match self.fetch(app, &request_at(url, result.address, trust), Reading::HEAD).await {
                 Ok(_) => has_valid = true,
                 Err(error) => invalid.extend(error.untrusted().map(|reply| (result, reply))),
             }
@@ -163,24 +161,24 @@ impl Prober {
     async fn ask_site(&self, app: &App, site: &Site, address: IpAddr, kept_bytes: usize) -> (Reply, Option<Response>) {
         let rank =
             |reply: &Reply| (reply.grade(), matches!(reply, Reply::Status(_)), matches!(reply, Reply::Failed(_)));
+        let reading = Reading::Keep { bytes: kept_bytes, wait: Some(BODY_WAIT) };
+        let upgrade = Route { choose: &to_https, header: None, reading };
         let mut best = None;
         let mut by_port = Vec::new();
         for url in &site.urls {
             let check = request_at(url, address, &site.trust);
-            let answer = self.fetch_within(app, &check, kept_bytes, Some(BODY_WAIT)).await;
-            let next = answer.as_ref().ok().and_then(|answer| answer.redirect.as_ref()?.follow(&check, &check).ok());
-            let is_upgrade = |next: &HttpCheck| next.tls.is_some() && next.visible_url().host() == url.host();
-            if let Some(next) = next.map(|hop| hop.check).filter(|next| check.tls.is_none() && is_upgrade(next)) {
-                let reply = match self.fetch_within(app, &next, kept_bytes, Some(BODY_WAIT)).await.map_err(Reply::from)
-                {
-                    Ok(answer) => return (Reply::Status(answer.status), Some((next.visible_url(), answer))),
-                    Err(Reply::Silent(reason)) => Reply::Silent(format!("after the redirect to HTTPS, {reason}")),
-                    Err(other) => Reply::Failed(format!("after the redirect to HTTPS, {other}")),
-                };
-                return (reply, None);
-            }
-            let (reply, response) = match answer {
-                Ok(answer) => (Reply::Status(answer.status), Some((url.clone(), answer))),
+            let (reply, response) = match self.fetch(app, &check, reading).await {
+                Ok(answer) => {
+                    let walk = self.walk(app, &upgrade, check, answer).await;
+                    if let End::Failed(failure) = walk.end {
+                        return (after_upgrade(failure.into()), None);
+                    }
+                    let found = (Reply::Status(walk.answer.status), Some((walk.request, walk.answer)));
+                    if !walk.earlier.is_empty() {
+                        return found;
+                    }
+                    found
+                }
                 Err(failure) => (failure.into(), None),
             };
             if reply.grade() == Grade::Good {
@@ -200,21 +198,14 @@ impl Prober {
         (reply, response)
     }
 
-    /// Follows the redirects among the site's names, with or without `www`. Each request goes to `address` again.
-    async fn follow_redirects(&self, app: &App, site: &Site, address: IpAddr, first: Response) -> Option<Page> {
+    /// Follows the redirects among the site's names, with or without `www`. Each request goes to the same address.
+    async fn follow_redirects(&self, app: &App, site: &Site, first: Response) -> Option<Page> {
         let hosts = site.urls.iter().filter_map(Url::host_str);
         let names = SiteNames::from_iter(hosts.chain(site.aliases.iter().map(String::as_str)));
-        let is_within_site = &|host: &str| names.contains(host);
-        let route = Route {
-            address,
-            trust: &site.trust,
-            header: None,
-            is_within_site,
-            cache_buster: None,
-            kept_bytes: READ_BYTES,
-            body_wait: Some(BODY_WAIT),
-        };
-        let Walk { url, answer, .. } = self.walk(app, &route, first.0, first.1).await;
+        let within_site = |_: &Url, to: Url| names.contains(to.host_str()?).then_some(to);
+        let reading = Reading::Keep { bytes: READ_BYTES, wait: Some(BODY_WAIT) };
+        let route = Route { choose: &within_site, header: None, reading };
+        let Walk { request: HttpCheck { url, .. }, answer, .. } = self.walk(app, &route, first.0, first.1).await;
 
         // Java's servers append a session to the path.
         let path = url.path().split(';').next()?.to_owned();
@@ -225,61 +216,17 @@ impl Prober {
             digest: distinctive_digest(&answer),
         })
     }
-
-    /// Sends one request without secrets, and keeps up to `kept_bytes` of the body.
-    pub(super) async fn fetch(&self, app: &App, check: &HttpCheck, kept_bytes: usize) -> Result<Answer, NoResponse> {
-        self.fetch_within(app, check, kept_bytes, None).await
-    }
-
-    /// The same, but keeps only as much of the body as arrives within `body_wait`.
-    pub(super) async fn fetch_within(
-        &self,
-        app: &App,
-        check: &HttpCheck,
-        kept_bytes: usize,
-        body_wait: Option<Duration>,
-    ) -> Result<Answer, NoResponse> {
-        let unsent = |reason: String| NoResponse { failure: reason.into(), is_connected: false };
-        let config = match check.tls.as_ref().map(|tls| &tls.trust) {
-            None => None,
-            Some(Trust::Anyone) => Some(tls::without_resumption(&*tls::trusting_anyone().map_err(unsent)?)),
-            Some(trust) => Some(self.config(trust).await.map_err(unsent)?),
-        };
-        let config = config.map(|config| http::with_alpn(config, &check.options));
-        let limit = app.timeout.max(MIN_TIMEOUT);
-        let (deadline, mut doing, mut is_connected) = (Instant::now() + limit, "connecting", false);
-        let work = async {
-            let host = check.url.host_str().ok_or("the URL has no host")?.trim_matches(['[', ']']);
-            let addresses = self.resolve(&app.name, host, http::port(check)?, &mut doing).await?;
-            let stream = connect(host, &addresses, deadline, &mut doing).await?;
-            is_connected = true;
-            let transport = Transport::tcp(stream, &check.options).await?;
-            http::ask(&Request { check, secrets: &[], kept_bytes, body_wait }, config, transport, &mut doing).await
-        };
-        let answer = timeout_at(deadline, work).await;
-        let answer = answer.unwrap_or_else(|_| Err(format!("timed out after {limit:?} {doing}").into()));
-        answer.map_err(|failure| NoResponse { failure, is_connected })
-    }
 }
 
-/// Why a request has got no response.
-pub(super) struct NoResponse {
-    pub(super) failure: Failure,
-    is_connected: bool,
+/// Follows only a redirect from HTTP to HTTPS under the same name.
+fn to_https(from: &Url, to: Url) -> Option<Url> {
+    (from.scheme() == "http" && to.scheme() == "https" && to.host() == from.host()).then_some(to)
 }
 
-impl NoResponse {
-    /// The reply that blames the certificate, if that is the cause.
-    pub(super) fn untrusted(&self) -> Option<Reply> {
-        let FailureKind::Certificate { fault, summary } = &self.failure.kind else { return None };
-        let is_expired = *fault == CertificateFault::Expired;
-        Some(Reply::Untrusted { reason: format!("its certificate {summary}"), is_expired })
-    }
-}
-
-impl From<NoResponse> for Reply {
-    fn from(NoResponse { failure, is_connected }: NoResponse) -> Self {
-        if is_connected || failure.is_refusal() { Self::Failed(failure.text) } else { Self::Silent(failure.text) }
+fn after_upgrade(reply: Reply) -> Reply {
+    match reply {
+        Reply::Silent(reason) => Reply::Silent(format!("after the redirect to HTTPS, {reason}")),
+        other => Reply::Failed(format!("after the redirect to HTTPS, {other}")),
     }
 }
 

@@ -12,18 +12,16 @@ use picored_core::types::certificate::Certificate;
 use picored_core::types::failure::Failure;
 use picored_core::types::visit::Finding;
 use tokio::net::TcpStream;
+use tokio::time::Instant;
 
 use super::Prober;
-use super::answered::{HAS_ANSWERED, Target};
+use super::answered::{HAS_ANSWERED, Place, Target};
 use super::http::Redirect;
 use super::site_redirect::Route;
+use super::step::Verdict;
 
 /// How long a comparison counts. It is repeated every six hours.
 const COMPARISON_LIFETIME: Duration = Duration::from_secs(7 * 3600);
-
-fn comparison(app: &App) -> Target {
-    Target::new(&app.name, "name", String::new())
-}
 
 impl Prober {
     pub(super) async fn probe_web_server(&self, app: &App, certificate: &mut Certificate) -> Result<(), Failure> {
@@ -46,15 +44,15 @@ impl Prober {
 
     /// Records whether the check gets the same page as visitors, so that the site need not serve it twice.
     pub(super) fn record_comparison(&self, app: &App, finding: &Finding) {
-        let lifetime = if *finding == Finding::Right { COMPARISON_LIFETIME } else { Duration::ZERO };
-        self.answered.excuse(&comparison(app), lifetime);
+        let until = (*finding == Finding::Right).then(|| Instant::now() + COMPARISON_LIFETIME);
+        self.answered.set_same_page(&app.name, until);
     }
 
     /// The way to the check's path under the site's name, if the check names no site.
     fn redirect_to_name(&self, app: &App, check: &HttpCheck) -> Option<Redirect> {
         let mut url = check.visible_url();
         let is_named = url.domain().is_some_and(|host| host != "localhost");
-        if is_named || !check.options.follows_within_site || self.answered.is_excused(&comparison(app)) {
+        if is_named || !check.options.follows_within_site || self.answered.is_same_page(&app.name, Instant::now()) {
             return None;
         }
 
@@ -68,7 +66,7 @@ impl Prober {
     /// get its backends from this check, and its errors would then keep them all out for good.
     async fn probe_ports(&self, app: &App) -> Result<(), Failure> {
         let ports = Vec::from_iter(self.visitor_ports.iter().map(u16::to_string)).join(" and ");
-        let target = Target::new(&app.name, "ports", ports.clone());
+        let target = Target { app: &app.name, place: Place::Ports, address: ports.clone() };
 
         let connect = async {
             for &port in &self.visitor_ports {
@@ -79,14 +77,19 @@ impl Prober {
             }
             Err(ErrorKind::ConnectionRefused.into())
         };
-        match self.timer.timeout(app.timeout, std::pin::pin!(connect)).await {
-            Some(Ok(())) => self.answered.record(&target),
-            Some(Err(error)) if error.kind() == ErrorKind::ConnectionRefused && self.answered.contains(&target) => {
-                return Err(format!("the web server refuses connections at port {ports} ({HAS_ANSWERED})").into());
-            }
+        let is_open = match self.timer.timeout(app.timeout, std::pin::pin!(connect)).await {
+            Some(Ok(())) => true,
+            Some(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => false,
             // An overloaded web server still serves some visitors.
-            _ => {}
+            _ => return Ok(()),
+        };
+
+        let is_guess = app.has_guessed_ports();
+        let verdict = self.answered.update(&target, |step| step.judge_ports(is_open, is_guess, Instant::now()));
+        if !matches!(verdict, Verdict::Fail(_)) {
+            return Ok(());
         }
-        Ok(())
+        let advice = if is_guess { ". If clients use another port, set `port`" } else { "" };
+        Err(format!("the web server refuses connections at port {ports} ({HAS_ANSWERED}){advice}").into())
     }
 }

@@ -13,7 +13,7 @@ use picored_core::types::visit::Connection;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::visit::MIN_TIMEOUT;
+use super::fetch::MIN_TIMEOUT;
 use super::{Prober, is_own_end};
 use crate::net::dial;
 use crate::net::lookup::{self, Lookups};

@@ -41,7 +41,7 @@ pub(super) async fn evaluate(response: Response<RecvStream>, service: &str) -> R
         return Err(format!("the response is not gRPC (HTTP status {})", head.status.as_u16()));
     }
     let mut body = Vec::new();
-    while let Some(data) = stream.next(MAX_RESPONSE_BYTES).await? {
+    while let Some(data) = stream.next(MAX_RESPONSE_BYTES).await.map_err(|error| error.reason)? {
         body.extend(data);
         if body.len() >= MAX_RESPONSE_BYTES {
             return Err("the gRPC response is too large".into());

@@ -10,8 +10,8 @@ use picored_core::config::CheckProtocol;
 use url::Position;
 
 use super::response::{Headers, MAX_HEADER_BYTES};
-use super::transport::Stream;
-use super::{Answer, Body, Request, evaluate, grpc};
+use super::transport::{Stream, is_over_limit};
+use super::{Answer, Body, BodyError, Request, evaluate, grpc};
 use crate::checks::io_reason;
 
 /// Sends the request and evaluates the response.
@@ -63,9 +63,13 @@ fn head(request: &Request<'_>) -> Result<hyper::Request<()>, hyper::http::Error>
 }
 
 impl Body for RecvStream {
-    async fn next(&mut self, max: usize) -> Result<Option<Vec<u8>>, String> {
-        let Some(data) = self.data().await.transpose().map_err(reason)? else { return Ok(None) };
-        self.flow_control().release_capacity(data.len()).map_err(reason)?;
+    async fn next(&mut self, max: usize) -> Result<Option<Vec<u8>>, BodyError> {
+        let failure = |error: h2::Error| {
+            let is_over_limit = error.get_io().is_some_and(is_over_limit);
+            BodyError { reason: reason(error), is_over_limit }
+        };
+        let Some(data) = self.data().await.transpose().map_err(failure)? else { return Ok(None) };
+        self.flow_control().release_capacity(data.len()).map_err(failure)?;
         Ok(Some(data[..data.len().min(max)].to_vec()))
     }
 }

@@ -3,6 +3,7 @@
 //! A response counts even if sending the request failed, because a server may respond and close before reading
 //! anything. Called by the prober, which enforces the timeout and follows redirects.
 
+mod body;
 #[cfg(test)]
 mod fuzz;
 mod grpc;
@@ -14,9 +15,8 @@ mod transport;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
-use picored_core::config::{CheckMethod, CheckProtocol, HttpCheck, HttpOptions, Trust};
+use picored_core::config::{CheckMethod, CheckProtocol, HttpCheck, HttpOptions};
 use picored_core::types::failure::Failure;
 use picored_core::types::time::Wall;
 use rustls::pki_types::ServerName;
@@ -24,17 +24,18 @@ use tokio::io::AsyncWriteExt;
 use url::{Host, Position};
 use zeroize::Zeroizing;
 
+pub(super) use self::body::Reading;
+use self::body::{Body, BodyError};
 pub(super) use self::redirect::{Hop, Redirect};
-use self::response::{Headers, Response};
-use self::search::Search;
+use self::response::{Error, Headers, Response};
 use self::transport::Stream;
 pub(super) use self::transport::Transport;
 use super::credentials::SecretHeader;
 use crate::net::tls;
 use crate::sys::clock;
 
-/// How much of a body is read, and how much of it is searched after decompression.
-pub(super) const MAX_BODY_BYTES: usize = 64 * 1024;
+/// The maximum number of bytes that are read from a connection, and that are searched after decompression.
+pub(super) const MAX_READ_BYTES: usize = 512 * 1024;
 
 /// The port to connect to.
 pub(super) fn port(check: &HttpCheck) -> Result<u16, &'static str> {
@@ -55,10 +56,7 @@ pub(super) struct Request<'a> {
     pub(super) check: &'a HttpCheck,
     /// The headers that its `auth` stands for.
     pub(super) secrets: &'a [SecretHeader],
-    /// How much of the body to return. A request that keeps any does not search it.
-    pub(super) kept_bytes: usize,
-    /// After this time, the part that has arrived is enough. Without it, a slow body is a timeout.
-    pub(super) body_wait: Option<Duration>,
+    pub(super) reading: Reading,
 }
 
 impl Request<'_> {
@@ -111,7 +109,7 @@ pub(super) struct Answer {
     pub(super) rate_limit: BTreeMap<String, String>,
     /// The check's verdict.
     pub(super) verdict: Result<(), String>,
-    /// When the server's certificate expires, if that is relevant and soon.
+    /// When the server's certificate expires, if that is soon or in the past.
     pub(super) end: Option<Wall>,
 }
 
@@ -121,12 +119,6 @@ impl Answer {
         let rate_limit = BTreeMap::new();
         Self { status, body: Vec::new(), redirect: None, is_from_nginx: false, rate_limit, verdict, end: None }
     }
-}
-
-/// The body of a response.
-trait Body {
-    /// Returns up to `max` of the next bytes, or `None` once the body is complete.
-    async fn next(&mut self, max: usize) -> Result<Option<Vec<u8>>, String>;
 }
 
 /// Sends the request on a new connection and evaluates the response. `config` is set for HTTPS.
@@ -147,7 +139,7 @@ pub(super) async fn ask(
             if is_http2 && stream.get_ref().1.alpn_protocol() != Some(b"h2") {
                 return Err("the server does not offer HTTP/2".into());
             }
-            let end = config.end_if_soon(&name, &stream, clock::now()).filter(|_| tls.trust != Trust::Anyone);
+            let end = config.end_if_soon(&name, &stream, clock::now());
             (stream, end)
         }
         _ => (Box::new(transport), None),
@@ -186,82 +178,39 @@ async fn exchange(
 }
 
 impl Body for Response<'_> {
-    async fn next(&mut self, max: usize) -> Result<Option<Vec<u8>>, String> {
-        self.data(max).await.map_err(|error| error.to_string())
+    async fn next(&mut self, max: usize) -> Result<Option<Vec<u8>>, BodyError> {
+        self.data(max).await.map_err(|error| {
+            let is_over_limit = matches!(&error, Error::Io(error) if transport::is_over_limit(error));
+            BodyError { reason: error.to_string(), is_over_limit }
+        })
     }
 }
 
 /// Evaluates a response. The body of a redirect that will be followed is not read.
 async fn evaluate(
-    &Request { check, kept_bytes, body_wait, .. }: &Request<'_>,
+    &Request { check, reading, .. }: &Request<'_>,
     status: u16,
     headers: Headers,
-    mut body: impl Body,
+    body: impl Body,
     doing: &mut &'static str,
 ) -> Answer {
     let is_redirect = matches!(status, 301 | 302 | 303 | 307 | 308) && !headers.location.is_empty();
     let mut kept = Vec::new();
-    let verdict = if is_redirect && check.options.redirects.is_some() {
-        Ok(())
-    } else if kept_bytes > 0 {
-        let read = async {
-            while kept.len() < kept_bytes
-                && let Ok(Some(data)) = body.next(kept_bytes - kept.len()).await
-            {
-                kept.extend(data);
-            }
-        };
-        match body_wait {
-            Some(wait) => tokio::time::timeout(wait, read).await.unwrap_or_default(),
-            None => read.await,
+    let is_expected = check.expect_status.iter().any(|&(low, high)| (low..=high).contains(&status));
+    let verdict = match reading {
+        _ if is_redirect && check.options.redirects.is_some() => Ok(()),
+        Reading::Keep { bytes, wait } => {
+            kept = body::keep(body, bytes, wait).await;
+            Ok(())
         }
-        Ok(())
-    } else if check.expect_status.iter().any(|&(low, high)| (low..=high).contains(&status)) {
-        read_body(check, &headers, body, doing).await
-    } else if check.expect_status == [HttpCheck::GOOD_STATUS] {
-        Err(format!("status {status}"))
-    } else {
-        Err(format!("status {status}, expected {}", ranges(&check.expect_status)))
+        Reading::Search(wait) => body::search(check, &headers, body, wait, doing).await,
+        Reading::Judge(deadline) if is_expected => body::judge(check, &headers, body, deadline, doing).await,
+        Reading::Judge(_) if check.expect_status == [HttpCheck::GOOD_STATUS] => Err(format!("status {status}")),
+        Reading::Judge(_) => Err(format!("status {status}, expected {}", ranges(&check.expect_status))),
     };
     let redirect = is_redirect.then_some(Redirect { status, location: headers.location });
     let is_from_nginx = matches!(headers.server.split('/').next(), Some("nginx" | "openresty"));
     Answer { status, body: kept, redirect, is_from_nginx, rate_limit: headers.rate_limit, verdict, end: None }
-}
-
-/// Reads and searches the body until it is complete or [`MAX_BODY_BYTES`] have arrived. With `stream`, reads only until
-/// `expect_body` is found.
-async fn read_body(
-    check: &HttpCheck,
-    headers: &Headers,
-    mut body: impl Body,
-    doing: &mut &'static str,
-) -> Result<(), String> {
-    let needs_stream = !check.stream && headers.content_type.starts_with("text/event-stream");
-    *doing = if needs_stream { "reading an event stream, which needs `stream = true`" } else { "reading the body" };
-    let [mut expected, mut rejected] = [&check.expect_body, &check.options.reject_body].map(|text| {
-        text.as_deref().filter(|text| !text.is_empty()).map(|text| Search::new(text, headers.compression()))
-    });
-    let mut room = MAX_BODY_BYTES;
-    while room > 0 && (expected.is_some() || !check.stream) {
-        let Some(data) = body.next(room).await? else { break };
-        room -= data.len();
-        if let Some(search) = &mut rejected
-            && search.feed(&data)?
-        {
-            return Err(search.found());
-        }
-        if let Some(search) = &mut expected {
-            if search.feed(&data)? {
-                expected = None;
-            } else if search.is_exhausted() {
-                return Err(search.not_found(false));
-            }
-        }
-    }
-    match expected {
-        Some(search) => Err(search.not_found(room > 0)),
-        None => rejected.and_then(|search| search.obstacle()).map_or(Ok(()), Err),
-    }
 }
 
 fn ranges(ranges: &[(u16, u16)]) -> String {

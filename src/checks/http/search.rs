@@ -1,6 +1,6 @@
 //! Searches a body for `expect_body` or `reject_body` while it arrives, and decompresses gzip and deflate for that.
 //!
-//! Decompression stops at the first match or after [`MAX_BODY_BYTES`], so a small body that expands enormously is as
+//! Decompression stops at the first match or after [`MAX_READ_BYTES`], so a small body that expands enormously is as
 //! cheap as any other. The body itself is not stored. Called by the HTTP probe.
 
 use std::io::{self, Write};
@@ -8,7 +8,7 @@ use std::io::{self, Write};
 use flate2::write::{DeflateDecoder, GzDecoder, ZlibDecoder};
 use picored_core::types::text::truncate;
 
-use super::MAX_BODY_BYTES;
+use super::MAX_READ_BYTES;
 
 /// How much of the searched text, or of a compression's name, a reason quotes, in bytes.
 const MAX_QUOTED: usize = 60;
@@ -37,14 +37,14 @@ impl<'a> Search<'a> {
         let decoded = decoder.decode(data);
         match (decoder.matcher(), decoded) {
             (Matcher { is_found: true, .. }, _) => Ok(true),
-            (Matcher { searched: MAX_BODY_BYTES, .. }, _) | (_, Ok(())) => Ok(false),
+            (Matcher { searched: MAX_READ_BYTES, .. }, _) | (_, Ok(())) => Ok(false),
             (_, Err(_)) => Err(format!("the body is not valid {}", self.compression)),
         }
     }
 
-    /// Whether [`MAX_BODY_BYTES`] have been searched.
+    /// Whether [`MAX_READ_BYTES`] have been searched.
     pub(super) fn is_exhausted(&self) -> bool {
-        self.decoder.as_ref().is_some_and(|decoder| decoder.matcher().searched == MAX_BODY_BYTES)
+        self.decoder.as_ref().is_some_and(|decoder| decoder.matcher().searched == MAX_READ_BYTES)
     }
 
     /// Why the body may contain the text although it was not found.
@@ -67,7 +67,7 @@ impl<'a> Search<'a> {
         } else if is_complete {
             format!("body does not contain {expected:?}")
         } else {
-            format!("the first {} KiB of the body do not contain {expected:?}", MAX_BODY_BYTES / 1024)
+            format!("the first {} KiB of the response do not contain {expected:?}", MAX_READ_BYTES / 1024)
         }
     }
 }
@@ -127,13 +127,13 @@ struct Matcher<'a> {
 
 impl Write for Matcher<'_> {
     fn write(&mut self, data: &[u8]) -> io::Result<usize> {
-        if self.is_found || self.searched == MAX_BODY_BYTES {
+        if self.is_found || self.searched == MAX_READ_BYTES {
             return Err(io::ErrorKind::BrokenPipe.into());
         }
-        let count = data.len().min(MAX_BODY_BYTES - self.searched);
+        let count = data.len().min(MAX_READ_BYTES - self.searched);
         self.searched += count;
         self.tail.extend_from_slice(&data[..count]);
-        self.is_found = self.tail.windows(self.expected.len()).any(|window| window == self.expected);
+        self.is_found = memchr::memmem::find(&self.tail, self.expected).is_some();
         self.tail.drain(..self.tail.len().saturating_sub(self.expected.len() - 1));
         Ok(count)
     }

@@ -12,10 +12,9 @@ use picored_core::types::failure::Failure;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::{TcpStream, UnixStream};
 
+use super::MAX_READ_BYTES;
 use crate::checks::{io_failure, io_reason};
 
-/// The maximum number of bytes read in total, allowing for certificates and a body sent in small chunks.
-const MAX_READ_BYTES: usize = 512 * 1024;
 /// The start of a version 2 header.
 const PROXY_SIGNATURE: &[u8] = b"\r\n\r\n\0\r\nQUIT\n";
 
@@ -89,12 +88,18 @@ fn proxy_header(version: ProxyProtocol, ends: Option<(SocketAddr, SocketAddr)>) 
     }
 }
 
+/// Whether a read has failed because of [`MAX_READ_BYTES`].
+pub(super) fn is_over_limit(error: &io::Error) -> bool {
+    error.kind() == io::ErrorKind::QuotaExceeded
+}
+
 impl AsyncRead for Transport {
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let before = into.filled().len();
         ready!(Pin::new(&mut self.stream).poll_read(context, into))?;
         let left = self.readable.checked_sub(into.filled().len() - before);
-        self.readable = left.ok_or_else(|| io::Error::other("the server sent more than any answer needs"))?;
+        let over_limit = || io::Error::new(io::ErrorKind::QuotaExceeded, "the server sent more than any answer needs");
+        self.readable = left.ok_or_else(over_limit)?;
         Poll::Ready(Ok(()))
     }
 }

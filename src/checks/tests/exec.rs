@@ -42,7 +42,8 @@ async fn line(check: ExecCheck) -> String {
 async fn until(what: &str, happens: impl Fn() -> bool) {
     let waiting = async {
         while !happens() {
-            tokio::time::sleep(Duration::from_millis(5)).await;
+            yield_now().await;
+            std::thread::yield_now();
         }
     };
     timeout(PATIENT, waiting).await.expect(what);
@@ -114,7 +115,7 @@ async fn command_inherits_nothing_from_the_daemon() {
     assert_eq!(line(check.clone()).await, "/ /dev/null");
 
     // The OOM killer picks the command first.
-    shell("until [ $(cat /proc/$$/oom_score_adj) = 1000 ]; do sleep 0.01; done").await.expect("the first to be ended");
+    shell("until [ $(cat /proc/$$/oom_score_adj) = 1000 ]; do :; done").await.expect("the first to be ended");
 
     // Descriptors leaked by this process's parent do not belong to the daemon.
     let flags = |number: u32| fs::read_to_string(format!("/proc/self/fdinfo/{number}")).unwrap_or_default();
@@ -192,7 +193,11 @@ async fn excess_output_is_read_and_discarded() {
     assert_eq!(shell(much).await, Err(format!("exited with 3: {}", "x".repeat(200))));
     let endless = run(check(&["/bin/sh", "-c", "while :; do echo y; done"]), SHORT).await;
     assert_eq!(endless, Err(format!("timed out after {SHORT:?} running the command")));
-    assert_eq!(shell("exec >&- 2>&-; sleep 0.1; exit 4").await, Err("exited with 4".into()), "none is fine too");
+    assert_eq!(
+        shell("exec >&- 2>&-; head -c 100000000 /dev/zero >/dev/null; exit 4").await,
+        Err("exited with 4".into()),
+        "none is fine too"
+    );
 }
 
 #[tokio::test]

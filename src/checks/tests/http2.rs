@@ -43,3 +43,17 @@ async fn incomplete_responses_fail() {
     assert_eq!(verdict(http, Then::End).await, Ok(()));
     assert_eq!(verdict(grpc, Then::End).await.unwrap_err(), "the gRPC response is incomplete");
 }
+
+#[tokio::test]
+async fn page_beyond_the_limit_passes() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let check = configured(&format!("http = 'http://{}/', http2 = true", listener.local_addr().unwrap()), "");
+    tokio::spawn(async move {
+        let mut connection = h2::server::handshake(listener.accept().await.unwrap().0).await.unwrap();
+        let (_request, mut respond) = connection.accept().await.unwrap().unwrap();
+        let mut body = respond.send_response(hyper::Response::new(()), false).unwrap();
+        body.send_data(vec![b'x'; 2 * MAX_READ_BYTES].into(), true).unwrap();
+        while let Some(Ok(_)) = connection.accept().await {}
+    });
+    assert_eq!(probe(&check, PATIENT).await, Ok(()));
+}

@@ -5,6 +5,7 @@ mod http2;
 mod kinds;
 mod response;
 mod site_redirect;
+mod step;
 mod tcp;
 mod tls;
 mod visit;
@@ -19,11 +20,11 @@ use picored_testkit::needs::has_ipv6;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::oneshot;
-use tokio::task::JoinHandle;
-use tokio::time::{sleep, timeout};
+use tokio::task::{JoinHandle, yield_now};
+use tokio::time::timeout;
 
 use super::connection::dial;
-use super::http::MAX_BODY_BYTES;
+use super::http::MAX_READ_BYTES;
 use super::*;
 
 /// A timeout long enough for any server that responds at all.
@@ -31,14 +32,27 @@ pub(super) const PATIENT: Duration = Duration::from_secs(60);
 /// The timeout for servers that never respond.
 pub(super) const SHORT: Duration = Duration::from_secs(1);
 
-/// A prober whose timeouts count turns of this thread's event loop instead of real time. The mock servers run on the same
+/// A body that is nearly as long as a check reads, and leaves room for the headers.
+const LONG: usize = MAX_READ_BYTES - 1024;
+/// A part of an endless body.
+const FILLER: &str = match str::from_utf8(&[b'x'; 4096]) {
+    Ok(text) => text,
+    Err(_) => panic!("it is ASCII"),
+};
+const NOT_WITHIN_LIMIT: &str = "the first 512 KiB of the response do not contain \"OK\"";
+
+/// A prober whose short timeouts count turns of this thread's event loop instead of real time. The mock servers run on the same
 /// thread, so they reach the phase in which they hang, however long the machine stalls.
 fn stepping_prober(apps: &[App]) -> Prober {
-    const STEP: Duration = Duration::from_millis(10);
+    const STEP: Duration = Duration::from_micros(100);
 
     async fn count_steps(limit: Duration) {
-        for _ in 0..limit.as_millis() / STEP.as_millis() {
-            sleep(STEP).await;
+        // A test that expects an answer may need another thread for it, as for the system's certificates.
+        if limit > PATIENT / 10 {
+            return Timer::REAL.0(limit).await;
+        }
+        for _ in 0..limit.as_micros() / STEP.as_micros() {
+            yield_now().await;
         }
     }
 
@@ -75,7 +89,7 @@ async fn probe(check: &HttpCheck, limit: Duration) -> Result<(), String> {
 
 async fn probe_tcp(host: &str, port: u16, limit: Duration) -> Result<(), String> {
     let app = app(Check::Tcp(TcpCheck::new(host, port)), limit);
-    Prober::new(&[], Arc::default()).unwrap().probe(&app).await
+    stepping_prober(&[]).probe(&app).await
 }
 
 fn checking(server: &Recorder, keys: &str) -> App {
@@ -99,7 +113,8 @@ async fn server_at(bind: &str, answer: &str, again: Option<&'static str>) -> (Ht
     let task = tokio::spawn(async move {
         let (mut stream, _) = listener.accept().await.unwrap();
         let head = read_head(&mut stream).await;
-        stream.write_all(answer.as_bytes()).await.unwrap();
+        // The client leaves during an answer that is longer than it reads.
+        let _ = stream.write_all(answer.as_bytes()).await;
         while let Some(more) = again {
             if stream.write_all(more.as_bytes()).await.is_err() {
                 break;
@@ -219,15 +234,15 @@ async fn body_must_contain_what_is_expected() {
 #[tokio::test]
 async fn big_bodies_are_read_to_the_limit_and_no_further() {
     let head = "HTTP/1.1 200 OK\r\n\r\n";
-    let at_the_end = head.to_owned() + &"x".repeat(MAX_BODY_BYTES - 2) + "OK";
-    let too_late = head.to_owned() + &"x".repeat(MAX_BODY_BYTES - 1) + "OK";
+    let at_the_end = head.to_owned() + &"x".repeat(LONG) + "OK";
+    let too_late = head.to_owned() + &"x".repeat(MAX_READ_BYTES) + "OK";
     let expect = |check: &mut HttpCheck| check.expect_body = Some("OK".into());
     assert_eq!(verdict(&at_the_end, expect).await, Ok(()));
-    let refusal = Err("the first 64 KiB of the body do not contain \"OK\"".into());
+    let refusal = Err(NOT_WITHIN_LIMIT.into());
     assert_eq!(verdict(&too_late, expect).await, refusal);
-    assert_eq!(endless(head, "xxxxxxxxxxxxxxxx", Some("OK")).await, refusal);
-    assert_eq!(endless(head, "xxxxxxxxxxxxxxxx", None).await, Ok(()), "64 KiB are enough");
-    assert_eq!(endless(head, "xxxxxxxOKxxxxxxx", Some("OK")).await, Ok(()), "no need to wait for the end");
+    assert_eq!(endless(head, FILLER, Some("OK")).await, refusal);
+    assert_eq!(endless(head, FILLER, None).await, Ok(()), "512 KiB are enough");
+    assert_eq!(endless(&format!("{head}OK"), FILLER, Some("OK")).await, Ok(()), "no need to wait for the end");
 }
 
 #[tokio::test]
@@ -278,9 +293,8 @@ async fn trickling_response_does_not_extend_the_timeout() {
         let (mut stream, _) = listener.accept().await.unwrap();
         read_head(&mut stream).await;
         stream.write_all(b"HTTP/1.1 200 OK\r\nX-Drip: ").await.unwrap();
-        let mut tick = tokio::time::interval(SHORT / 20);
         while stream.write_all(b"x").await.is_ok() {
-            tick.tick().await;
+            yield_now().await;
         }
     });
     assert_eq!(probe(&check, SHORT).await, Err("timed out after 1s waiting for the response".into()));
@@ -387,14 +401,14 @@ async fn abandoned_lookups_block_new_ones_until_one_finishes() {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let check = TcpCheck::new("localhost", listener.local_addr().unwrap().port());
     let app = app(Check::Tcp(check), SHORT);
-    let prober = Prober::new(&[], Arc::default()).unwrap();
+    let prober = stepping_prober(&[]);
     let (answer, resolver) = oneshot::channel::<()>();
     let lookup = async { resolver.await.map_err(io::Error::other) };
     let mut doing = "";
-    assert!(timeout(SHORT, in_turn(prober.lookups_of(&app.name), lookup, &mut doing)).await.is_err());
+    assert!(timeout(Duration::ZERO, in_turn(prober.lookups_of(&app.name), lookup, &mut doing)).await.is_err());
     assert_eq!(prober.probe(&App { timeout: PATIENT, ..app.clone() }).await, Ok(()), "the next one asks again");
     let lookup = std::future::pending::<io::Result<()>>();
-    assert!(timeout(SHORT, in_turn(prober.lookups_of(&app.name), lookup, &mut doing)).await.is_err());
+    assert!(timeout(Duration::ZERO, in_turn(prober.lookups_of(&app.name), lookup, &mut doing)).await.is_err());
 
     let reason = "timed out after 1s waiting for earlier DNS lookups".to_owned();
     assert_eq!(prober.probe(&app).await, Err(reason));
@@ -441,9 +455,9 @@ async fn body_limit_applies_to_chunked_responses() {
         )
     };
     let expect = |check: &mut HttpCheck| check.expect_body = Some("OK".into());
-    assert_eq!(verdict(&answer(MAX_BODY_BYTES - 2), expect).await, Ok(()));
-    let refusal = Err("the first 64 KiB of the body do not contain \"OK\"".into());
-    assert_eq!(verdict(&answer(MAX_BODY_BYTES - 1), expect).await, refusal);
+    assert_eq!(verdict(&answer(LONG), expect).await, Ok(()));
+    let refusal = Err(NOT_WITHIN_LIMIT.into());
+    assert_eq!(verdict(&answer(MAX_READ_BYTES), expect).await, refusal);
 }
 
 #[tokio::test]
@@ -452,4 +466,12 @@ async fn reject_body_fails_a_body_that_cannot_be_searched() {
     assert_eq!(verdict("HTTP/1.1 200 OK\r\n\r\nfine", reject).await, Ok(()));
     let reason = verdict("HTTP/1.1 200 OK\r\ncontent-encoding: br\r\n\r\nfine", reject).await.unwrap_err();
     assert!(reason.starts_with("cannot search the body"), "{reason}");
+}
+
+#[tokio::test]
+async fn reject_body_is_found_at_the_end_of_a_long_page() {
+    let reject = |check: &mut HttpCheck| check.options.reject_body = Some("error".into());
+    for (before, expected) in [(LONG, Err("body contains \"error\"".into())), (MAX_READ_BYTES, Ok(()))] {
+        assert_eq!(verdict(&format!("HTTP/1.1 200 OK\r\n\r\n{}error", "x".repeat(before)), reject).await, expected);
+    }
 }

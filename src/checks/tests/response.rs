@@ -85,8 +85,8 @@ async fn timeout_on_an_event_stream_names_the_key() {
 }
 
 #[tokio::test]
-async fn body_may_break_off_after_the_limit() {
-    for (size, expected) in [(MAX_BODY_BYTES, Ok(())), (MAX_BODY_BYTES - 1, Err(CUT.to_owned()))] {
+async fn body_may_break_off_only_after_the_limit() {
+    for (size, expected) in [(MAX_READ_BYTES, Ok(())), (LONG, Err(CUT.to_owned()))] {
         let response = format!("HTTP/1.1 200 OK\r\nContent-Length: 1000000\r\n\r\n{}", "x".repeat(size));
         assert_eq!(probe(&serving(response, Then::Close).await, PATIENT).await, expected, "{size}");
     }
@@ -205,9 +205,9 @@ async fn compressed_body_that_breaks_off_passes_only_as_a_stream() {
 
 #[tokio::test]
 async fn decompression_stops_at_the_limit() {
-    let too_late = Err("the first 64 KiB of the body do not contain \"OK\"".to_owned());
-    for (before, expected) in [(MAX_BODY_BYTES - 2, Ok(())), (MAX_BODY_BYTES - 1, too_late)] {
-        let body = gzip(&("x".repeat(before) + "OK" + &"x".repeat(MAX_BODY_BYTES)));
+    let too_late = Err(NOT_WITHIN_LIMIT.to_owned());
+    for (before, expected) in [(MAX_READ_BYTES - 2, Ok(())), (MAX_READ_BYTES - 1, too_late)] {
+        let body = gzip(&("x".repeat(before) + "OK" + &"x".repeat(MAX_READ_BYTES)));
         let check = serving(encoded("gzip", &body, body.len()), Then::Close).await;
         assert_eq!(probe(&expecting("OK", check), PATIENT).await, expected);
     }

@@ -2,14 +2,13 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
-use std::time::Duration;
 
 use picored_core::config::{App, Check};
 use picored_testkit::http::{Recorder, path, response};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;
 
-use super::{PATIENT, SHORT, app, checking, closed_port, configured, read_head, stepping_prober};
+use super::{PATIENT, SHORT, app, checking, closed_port, configured, read_head, server, stepping_prober};
 use crate::checks::Prober;
 use crate::checks::answered::HAS_ANSWERED;
 
@@ -26,13 +25,12 @@ async fn verdict(host: &str, status: u16, keys: &str) -> Result<(), String> {
     stepping_prober(&[]).for_site(vec!["shop.example".into()], Vec::new()).probe(&checking(&front, keys)).await
 }
 
-/// Lets `listener` answer the redirected request of one probe after `delay`.
-async fn answer_once(prober: &Prober, app: &App, listener: &TcpListener, status: u16, delay: Duration) -> bool {
+/// Lets `listener` answer the redirected request of one probe.
+async fn answer_once(prober: &Prober, app: &App, listener: &TcpListener) -> bool {
     let serve = async {
         let (mut stream, _) = listener.accept().await.unwrap();
         read_head(&mut stream).await;
-        tokio::time::sleep(delay).await;
-        stream.write_all(response(status, "", "").as_bytes()).await.unwrap();
+        stream.write_all(response(200, "", "").as_bytes()).await.unwrap();
     };
     tokio::join!(prober.probe(app), serve).0.is_ok()
 }
@@ -83,34 +81,53 @@ async fn target_that_has_never_answered_passes() {
 }
 
 #[tokio::test]
-async fn reload_forgets_a_closed_port_but_not_a_frozen_page() {
+async fn closed_port_can_be_forgotten_but_not_a_frozen_page() {
     let (app, listener) = redirected().await;
     let mut prober = stepping_prober(&[]);
-    assert!(answer_once(&prober, &app, &listener, 200, Duration::ZERO).await);
+    assert!(answer_once(&prober, &app, &listener).await);
 
-    prober.reload(stepping_prober(&[]));
+    prober.forget();
     let reason = prober.probe(&App { timeout: SHORT, ..app.clone() }).await.unwrap_err();
     assert!(reason.ends_with("timed out after 1s waiting for the response"), "{reason}");
 
     drop(listener.accept().await);
-    assert!(answer_once(&prober, &app, &listener, 200, Duration::ZERO).await);
+    assert!(answer_once(&prober, &app, &listener).await);
     drop(listener);
+    prober.reload(stepping_prober(&[]), std::slice::from_ref(&app));
     assert!(prober.probe(&app).await.unwrap_err().ends_with(&format!("connection refused ({HAS_ANSWERED})")));
 
-    prober.reload(stepping_prober(&[]));
+    prober.forget();
     assert_eq!(prober.probe(&app).await, Ok(()));
 }
 
 #[tokio::test]
-async fn slow_page_may_miss_the_timeout() {
-    // A proxy's quick error, while the application starts, says nothing about the page's speed either.
-    for (status, delay) in [(200, SHORT * 3 / 5), (502, Duration::ZERO)] {
-        let (app, listener) = redirected().await;
-        let app = App { timeout: SHORT, ..app };
-        let prober = stepping_prober(&[]);
-        answer_once(&prober, &app, &listener, status, delay).await;
+async fn closed_port_stays_a_failure_if_an_edited_path_has_more_redirects() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let target = format!("location: http://{}/\r\n", listener.local_addr().unwrap());
+    let front = Recorder::start(move |request| {
+        response(301, if path(request) == "/edited" { "location: /\r\n" } else { &target }, "")
+    });
+    let prober = stepping_prober(&[]);
+    assert!(answer_once(&prober, &checking(&front, HOST), &listener).await);
 
-        assert_eq!(prober.probe(&app).await, Ok(()), "{status}");
+    drop(listener);
+    let edited = configured(&format!("http = '{}/edited', {HOST}", front.origin()), "");
+    assert!(prober.probe(&app(Check::Http(edited), PATIENT)).await.is_err());
+}
+
+#[tokio::test]
+async fn page_behind_a_redirect_must_be_whole_and_the_own_one_must_lack_the_rejected_text() {
+    let cut = "HTTP/1.1 200 OK\r\nContent-Length: 200000\r\n\r\n".to_owned() + &"x".repeat(100_000);
+    let error = response(200, "", &("x".repeat(100_000) + "Fatal error"));
+    for (page, answer, reason) in [
+        ("/login", &cut, Some("connection closed before the response was complete")),
+        ("/", &error, Some("body contains \"Fatal error\"")),
+        ("/login", &error, None),
+    ] {
+        let (target, _task) = server(answer, None).await;
+        let front = redirecting(target.url.join(page).unwrap().into());
+        let verdict = stepping_prober(&[]).probe(&checking(&front, "reject_body = 'Fatal error'")).await;
+        assert_eq!(verdict.as_ref().err().and_then(|it| it.rsplit(": ").next()), reason, "{page}");
     }
 }
 
@@ -187,7 +204,7 @@ async fn rate_limit_of_nginx_at_a_login_passes() {
         assert!(prober.probe(&app).await.is_err());
         status.store(503, Ordering::SeqCst);
         assert_eq!(prober.probe(&app).await.is_ok(), is_spared, "{software}");
-        prober.reload(stepping_prober(&[]));
+        prober.reload(stepping_prober(&[]), std::slice::from_ref(&app));
         assert_eq!(prober.probe(&app).await.is_ok(), is_spared, "{software}, after a reload");
     }
 }

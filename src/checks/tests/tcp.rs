@@ -53,12 +53,14 @@ async fn service_that_has_never_reacted_passes() {
 }
 
 #[tokio::test]
-async fn reload_forgets_that_a_service_has_reacted() {
+async fn service_that_has_reacted_must_do_so_through_a_reload_until_it_is_forgotten() {
     let (listener, app) = service().await;
     let mut prober = stepping_prober(&[]);
     answer_once(&prober, &listener, &app, b"").await;
 
-    prober.reload(stepping_prober(&[]));
+    prober.reload(stepping_prober(&[]), std::slice::from_ref(&app));
+    assert!(prober.probe(&App { timeout: SHORT, ..app.clone() }).await.is_err());
+    prober.forget();
     assert_eq!(prober.probe(&app).await, Ok(()));
 }
 

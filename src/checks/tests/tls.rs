@@ -9,7 +9,9 @@ use std::sync::Arc;
 
 use picored_core::boundary::visit::Site;
 use picored_core::config::{App, Check, CheckTls, HttpCheck, Trust};
+use picored_core::types::certificate::Certificate;
 use picored_core::types::visit::{AddressResult, Reply};
+use picored_testkit::http::{Recorder, path, response};
 use picored_testkit::tls::{file, server_config};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;
@@ -17,8 +19,7 @@ use tokio::task::JoinHandle;
 use tokio_rustls::TlsAcceptor;
 use url::Host;
 
-use super::{PATIENT, SHORT, read_head, stepping_prober};
-use crate::checks::http::MAX_BODY_BYTES;
+use super::{FILLER, NOT_WITHIN_LIMIT, PATIENT, SHORT, read_head, stepping_prober};
 use crate::checks::{CheckError, Prober};
 
 const GOOD: &str = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nOK";
@@ -187,6 +188,64 @@ async fn certificate_behind_a_redirect_fails_only_by_expiring_after_it_was_valid
 }
 
 #[tokio::test]
+async fn error_behind_an_untrusted_certificate_passes_if_a_cdn_gets_a_page_over_http() {
+    // What the application answers a CDN at each path: a status, or a redirect.
+    for (home, login, passes) in [
+        ("200", "", true),
+        ("https://localhost/login", "401", true),
+        ("https://login.example.net/", "", true),
+        ("502", "", false),
+        ("https://localhost/login", "502", false),
+        ("https://localhost/", "200", false),
+        ("https://www.localhost/login", "200", false),
+    ] {
+        let other_site = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+        let upgrade = format!("https://localhost:{}/", other_site.local_addr().unwrap().port());
+        let front = Recorder::start(move |request| {
+            let answer = match path(request) {
+                _ if !request.contains("x-forwarded-proto: https") => &upgrade,
+                "/" => home,
+                _ => login,
+            };
+            match answer.parse() {
+                Ok(status) => response(status, "", ""),
+                Err(_) => response(301, &format!("location: {answer}\r\n"), ""),
+            }
+        });
+
+        let app = super::checking(&front, "headers = { Host = 'localhost' }");
+        let prober = stepping_prober(&[]);
+        tokio::select! {
+            verdict = prober.probe(&app) => assert_eq!(verdict.is_ok(), passes, "{home} {login}: {verdict:?}"),
+            () = serve_forever(&other_site, "self.pem", "HTTP/1.1 502 Bad Gateway\r\nContent-Length: 0\r\n\r\n") => {}
+        }
+    }
+}
+
+#[tokio::test]
+async fn unverified_certificate_that_expires_has_a_warning_and_passes() {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let location = format!("location: https://localhost:{}/\r\n", address.port());
+    let front = Recorder::start(move |_| response(301, &location, ""));
+    let direct = app(&check(address, "localhost", Trust::Anyone), PATIENT);
+
+    for app in [direct, super::checking(&front, "headers = { Host = 'localhost' }")] {
+        let prober = stepping_prober(&[]);
+        for (file, has_warning) in
+            [("expired.pem", false), ("self.pem", false), ("expired.pem", true), ("self.pem", false)]
+        {
+            let mut certificate = Certificate::Unchecked;
+            tokio::select! {
+                verdict = prober.probe_with_certificate(&app, &mut certificate) => assert_eq!(verdict, Ok(())),
+                () = serve_forever(&listener, file, GOOD) => {}
+            }
+            assert_eq!(certificate != Certificate::Fine, has_warning, "{file}: {certificate:?}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn platform_roots_are_used_without_a_ca_file() {
     let refusal = verdict("cert.pem", "localhost", Trust::Platform).await.unwrap_err();
     let reasons = ["the server's certificate is of an unknown issuer", "the platform has no root certificates"];
@@ -224,11 +283,10 @@ async fn wrong_answers_over_tls_are_judged_as_over_tcp() {
     let said = probe(&check(address, "localhost", trusting("ca.pem")), PATIENT).await;
     assert_eq!(said, Err("connection closed before the response was complete".into()));
 
-    let (address, task) = server("cert.pem", "HTTP/1.1 200 OK\r\n\r\n", Some("xxxxxxxxxxxxxxxx")).await;
+    let (address, task) = server("cert.pem", "HTTP/1.1 200 OK\r\n\r\n", Some(FILLER)).await;
     let mut check = check(address, "localhost", trusting("ca.pem"));
     check.expect_body = Some("OK".into());
-    let refusal = format!("the first {} KiB of the body do not contain \"OK\"", MAX_BODY_BYTES / 1024);
-    assert_eq!(probe(&check, PATIENT).await, Err(refusal));
+    assert_eq!(probe(&check, PATIENT).await, Err(NOT_WITHIN_LIMIT.into()));
     task.await.unwrap();
 }
 

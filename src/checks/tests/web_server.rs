@@ -1,5 +1,6 @@
 //! Tests how a check that bypasses the web server, or the site's name, notices that visitors fail.
 
+use picored_core::config::App;
 use picored_core::types::visit::Finding;
 use picored_testkit::http::{Recorder, response};
 
@@ -20,19 +21,26 @@ fn web_server(status: u16) -> Recorder {
 #[tokio::test]
 async fn check_of_another_port_fails_once_the_visitors_ports_have_closed() {
     let application = web_server(200);
-    let app = checking(&application, "expect_status = '200'");
     let (closed, _reserved) = closed_port();
     let front = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let ports = [closed.port(), front.local_addr().unwrap().port()];
+    let guessing = checking(&application, "expect_status = '200'");
+    let app = App { port: Some(ports[1]), ..guessing.clone() };
     let mut prober = site_prober(&ports);
-    assert_eq!(prober.probe(&app).await, Ok(()));
+    let briefly_open = site_prober(&ports);
+    assert_eq!([prober.probe(&app).await, briefly_open.probe(&guessing).await], [Ok(()), Ok(())]);
 
     drop(front);
     let reason = prober.probe(&app).await.unwrap_err();
     assert!(reason.starts_with("the web server refuses connections at port"), "{reason}");
     assert_eq!(prober.for_site(Vec::new(), ports.into()).probe(&app).await, Ok(()), "a backend has no visitors");
 
-    prober.reload(site_prober(&ports));
+    assert_eq!(briefly_open.probe(&guessing).await, Ok(()), "it may have been certbot's port");
+    assert!(prober.probe(&guessing).await.unwrap_err().ends_with("set `port`"));
+
+    prober.reload(site_prober(&ports), std::slice::from_ref(&app));
+    assert!(prober.probe(&app).await.is_err());
+    prober.forget();
     assert_eq!(prober.probe(&app).await, Ok(()), "the ports may be closed on purpose");
 }
 
