@@ -161,7 +161,8 @@ fn commands_encode_to_their_documented_targets_and_parse_back() {
     }
     let (handler, app) = (|| "dns".parse().unwrap(), || "www".parse().unwrap());
     let limit = Some(Duration::from_secs(90));
-    check(Reload { dry_run: true }, "/v1/reload?dry-run");
+    check(Reload::DryRun, "/v1/reload?dry-run");
+    check(Reload::Forget, "/v1/reload?forget");
     check(Leave { now: false }, "/v1/leave");
     check(Leave { now: true }, "/v1/leave?now");
     check(

@@ -48,6 +48,10 @@ pub(super) struct Args {
     /// would refuse
     #[arg(long)]
     dry_run: bool,
+    /// Also forget which ports, services and certificates have worked before. Use this after you have closed or
+    /// replaced one on purpose. If the server is out of DNS for such a failure, it then returns
+    #[arg(long, conflicts_with = "dry_run")]
+    forget: bool,
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
@@ -62,6 +66,9 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         output::print_json(&answer)?;
     } else {
         output::print(&text(&answer))?;
+        if args.forget {
+            output::print("forgot which ports, services and certificates have worked\n")?;
+        }
         if answer.applied {
             output::show(&waiting::view(&args.daemon, &answer.plan, before))?;
         }
@@ -78,13 +85,14 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
 
 /// Sends the request. A refusal is only a sentence, so with --json a dry run finds the keys that need a restart.
 async fn send(socket: &Path, args: &Args) -> Result<Reloaded, ClientError> {
-    match client::send(socket, &Reload { dry_run: args.dry_run }).await {
+    let reload = match args {
+        Args { dry_run: true, .. } => Reload::DryRun,
+        Args { forget: true, .. } => Reload::Forget,
+        _ => Reload::Apply,
+    };
+    match client::send(socket, &reload).await {
         Err(refusal @ ClientError::Refused { status: 409, .. }) if args.daemon.json && !args.dry_run => {
-            client::send(socket, &Reload { dry_run: true })
-                .await
-                .ok()
-                .filter(|it| it.plan.needs_restart())
-                .ok_or(refusal)
+            client::send(socket, &Reload::DryRun).await.ok().filter(|it| it.plan.needs_restart()).ok_or(refusal)
         }
         answer => answer,
     }

@@ -114,7 +114,7 @@ async fn start(config: Config, comparison: Comparison, config_path: PathBuf) -> 
     let (journal, stored_deliveries, stored_roles, stored_ports, agreements) = match state.journal() {
         Ok((journal, values)) => {
             host.persist_state(journal.clone(), &values, handlers);
-            prober.persist_in(journal.clone(), &values);
+            prober.persist_in(journal.clone(), &values, apps);
             let stored_deliveries = driver::stored_deliveries(&journal, &values);
             let agreements = driver::stored_agreements(&values);
             (Some(journal), stored_deliveries, driver::stored_roles(&values), driver::stored_ports(&values), agreements)

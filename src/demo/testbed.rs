@@ -181,7 +181,7 @@ impl Testbed {
     pub(super) async fn reload_with(&self, sections: impl Fn(usize) -> String) -> anyhow::Result<()> {
         for (site, config) in self.configs.iter().enumerate() {
             fs::write(self.config_path(site), config.clone() + &sections(site))?;
-            client::send(&self.socket_path(site), &Reload { dry_run: false }).await?;
+            client::send(&self.socket_path(site), &Reload::Apply).await?;
         }
         Ok(())
     }

@@ -23,10 +23,14 @@ command_list! {
 }
 
 /// Reads the config file again and applies it.
-#[derive(Debug)]
-pub struct Reload {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reload {
+    /// Apply it, and do nothing else.
+    Apply,
     /// Only report what would change.
-    pub dry_run: bool,
+    DryRun,
+    /// Also forget which ports, services and certificates have worked, so that their absence is no failure.
+    Forget,
 }
 
 impl Command for Reload {
@@ -35,12 +39,18 @@ impl Command for Reload {
     type Response = Reloaded;
 
     fn encode(&self, query: &mut Query) -> Vec<String> {
-        encode_flag(query, "dry-run", self.dry_run);
+        encode_flag(query, "dry-run", *self == Self::DryRun);
+        encode_flag(query, "forget", *self == Self::Forget);
         Vec::new()
     }
 
     fn parse(_: &[String], query: &str) -> Result<Self, ApiError> {
-        Ok(Self { dry_run: parse_only_flag("dry-run", query)? })
+        match query {
+            "" => Ok(Self::Apply),
+            "dry-run" => Ok(Self::DryRun),
+            "forget" => Ok(Self::Forget),
+            _ => Err(ApiError::bad_request("valid parameters: either `dry-run` or `forget`")),
+        }
     }
 }
 

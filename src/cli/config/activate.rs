@@ -133,7 +133,7 @@ impl<'a> Activation<'a> {
     fn apply(&mut self) -> anyhow::Result<()> {
         // The dry run finds a file that the daemon cannot read, which would keep it from starting.
         let restart = match self.review.reload.needs_restart() {
-            true => self.daemon.send(&Reload { dry_run: true })?.plan.restart,
+            true => self.daemon.send(&Reload::DryRun)?.plan.restart,
             false => Vec::new(),
         };
         if !restart.is_empty() && !has_service(&self.layout.main) {

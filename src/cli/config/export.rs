@@ -110,7 +110,7 @@ pub(super) fn record(
 fn components(daemon: &Daemon) -> BTreeMap<String, Option<String>> {
     let mut handlers = waiting::handlers(daemon);
     if handlers.iter().any(|handler| replaced_version(handler).is_some()) {
-        let changes = daemon.send(&Reload { dry_run: true }).map(|it| it.plan.changes).unwrap_or_default();
+        let changes = daemon.send(&Reload::DryRun).map(|it| it.plan.changes).unwrap_or_default();
         handlers.retain(|it| it.held.is_none() && changes.iter().all(|change| change.name.as_ref() != Some(&it.name)));
     }
     handlers.iter().map(|handler| (handler.name.clone(), replaced_version(handler).cloned())).collect()

@@ -61,7 +61,7 @@ impl Review {
             return Ok(Self { status: None, reload, components: Vec::new(), other_versions: Vec::new(), warnings });
         };
 
-        match daemon.send(&Reload { dry_run: true }) {
+        match daemon.send(&Reload::DryRun) {
             Ok(pending) => {
                 reload.restart.extend(pending.plan.restart);
                 reload.changes.extend(pending.plan.changes);

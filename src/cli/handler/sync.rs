@@ -166,7 +166,9 @@ fn sync_all(options: &Options<'_>) -> anyhow::Result<Report> {
         matches!(handler.source, Source::File(_)) && find(&before, handler).is_some_and(has_component)
     });
     report.handlers.extend(files.into_iter().map(|handler| sync(options, &config, handler, find(&before, handler))));
-    let reload = daemon.send(&Reload { dry_run: *dry_run }).inspect_err(|_| output::note(&report.lines(*dry_run)))?;
+    let reload = daemon
+        .send(&if *dry_run { Reload::DryRun } else { Reload::Apply })
+        .inspect_err(|_| output::note(&report.lines(*dry_run)))?;
     if reload.plan.needs_restart() {
         bail!("only a restart can apply a change of {}: restart picored", reload.plan.restart.join(", "));
     }

@@ -30,9 +30,9 @@ impl Check {
         matches!(self, Self::Http(check) if check.trust().is_some_and(|trust| *trust != Trust::Anyone))
     }
 
-    /// Whether the check may learn when a certificate expires, which includes one behind a redirect.
+    /// Whether the check may learn when a certificate expires, also if it does not verify that one.
     pub fn watches_certificate(&self) -> bool {
-        self.verifies_certificate() || matches!(self, Self::Http(check) if check.options.follows_within_site)
+        matches!(self, Self::Http(check) if check.trust().is_some() || check.options.follows_within_site)
     }
 
     /// Whether the next check may start while an earlier one still waits for its response.
@@ -72,7 +72,7 @@ pub struct HttpCheck {
     pub headers: Vec<(String, String)>,
     /// The good statuses, as inclusive ranges.
     pub expect_status: Vec<(u16, u16)>,
-    /// A text that the first 64 KiB of the body must contain, if it is set.
+    /// A text that the body must contain, if it is set.
     pub expect_body: Option<String>,
     /// Whether the answer is a stream, whose body need not end.
     pub stream: bool,
@@ -226,7 +226,7 @@ pub struct HttpOptions {
     pub redirects: Option<Trust>,
     /// Whether a redirect that passes is followed to the site's own names, in search of a server error.
     pub follows_within_site: bool,
-    /// A text that the first 64 KiB of the body must not contain.
+    /// A text that the body must not contain.
     pub reject_body: Option<String>,
     /// Whether the next check may start while an earlier one still waits for its response.
     pub overlap: bool,

@@ -372,6 +372,9 @@ impl App {
     const TIMEOUT: Duration = Duration::from_secs(2);
     const RISE: u32 = 2;
     const FALL: u32 = 3;
+    /// A guessed port counts once it has been open for this long. `certbot --standalone` opens port 80 for some seconds beside
+    /// a service whose clients use another one.
+    pub const GUESSED_PORT_DELAY: Duration = Duration::from_secs(60);
 
     /// An application that publishes nothing, and has the default timing.
     pub fn new(name: AppName, check: Check) -> Self {
@@ -400,6 +403,12 @@ impl App {
     /// The port of its endpoints: `port`, or else the check's port; 0 if there is neither.
     pub fn endpoint_port(&self) -> u16 {
         self.port.unwrap_or_else(|| self.check.port())
+    }
+
+    /// Whether nothing in the config says that visitors use the ports of a website.
+    pub fn has_guessed_ports(&self) -> bool {
+        let has_socket = matches!(&self.check, Check::Http(check) if check.options.socket.is_some());
+        self.port.is_none() && self.observe.is_none() && (has_socket || !matches!(self.check.port(), 80 | 443))
     }
 
     /// The time between the starts of two checks while the results contradict the state, unless the check itself takes

@@ -13,7 +13,6 @@ use crate::protocol::keys::Fingerprints;
 use crate::protocol::node_state::{AppState, LocalHealth, NodeState, ShortDigest, Symptom};
 use crate::protocol::receipt::MAX_AGE;
 use crate::types::address::Family;
-use crate::types::certificate::Certificate;
 use crate::types::name::{AppName, NodeName};
 use crate::types::status::{
     AppStatus, CertificateStatus, FaultStatus, HoldStatus, Level, MaintenanceStatus, MemberStatus, ProblemKind,
@@ -217,14 +216,13 @@ impl Node {
         faults
     }
 
-    /// The certificates of running members that expire soon. An expired one fails its check, which reports the reason.
+    /// The certificates of running members that expire soon, or have expired without failing their check.
     fn certificates(&self) -> Vec<CertificateStatus> {
         let mut expiring = Vec::new();
         for (name, _) in self.known.view.running() {
             let Some(state) = self.known.node_states.get(name) else { continue };
             for app in &state.apps {
-                if let Certificate::Expiring { host, until } = &app.certificate
-                    && *until > self.known.seen.wall
+                if let Some((host, until)) = app.certificate.warning(app.state == AppState::Down, self.known.seen.wall)
                 {
                     expiring.push(CertificateStatus {
                         node: state.node.to_string(),

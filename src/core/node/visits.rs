@@ -11,6 +11,11 @@ impl Node {
         self.visits.repeat();
     }
 
+    /// Treats the ports that are closed now as closed on purpose, unless a notifier reports closed ports.
+    pub fn accept_closed_ports(&mut self) {
+        self.visits.accept_closed_ports();
+    }
+
     pub(super) fn tick_visits(&mut self, now: Now) {
         let is_pair = self.election.known_size(&self.known) == 2 || self.stopped_peer().is_some();
         self.visits.tick(&self.known, now, is_pair, || self.dispatcher.records.published_names(&self.known));

@@ -7,21 +7,29 @@ use super::time::Wall;
 /// No certificate is reported earlier than this before its expiry.
 const MAX_WARNING: Duration = Duration::from_secs(14 * 24 * 3600);
 
-/// The state of the certificate that a check verifies. A renewal in time does not change it, so it causes no gossip.
+/// The state of the certificate that a check sees. A renewal in time does not change it, so it causes no gossip.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Certificate {
-    /// It does not expire soon, or the check verifies none.
+    /// It does not expire soon, or the check sees none.
     #[default]
     Fine,
     /// The check has had no response since the node started or the check changed, so an earlier warning may still apply.
     Unchecked,
-    /// It expires soon, or has expired since the check last accepted it.
+    /// It expires soon, or has expired since the check saw it valid.
     Expiring {
-        /// The name or address that it was verified for.
+        /// The name or address that the check has asked for.
         host: String,
         /// When it expires.
         until: Wall,
     },
+}
+
+impl Certificate {
+    /// The host and the end to warn of. An expired certificate needs no warning while it fails the check, which reports it.
+    pub(crate) fn warning(&self, is_check_failing: bool, now: Wall) -> Option<(&String, Wall)> {
+        let Self::Expiring { host, until } = self else { return None };
+        (*until > now || !is_check_failing).then_some((host, *until))
+    }
 }
 
 /// Whether the renewal of a certificate that is valid `from` one time `until` another is overdue. ACME clients renew

@@ -46,6 +46,8 @@ pub(super) struct Addresses {
     answered: BTreeSet<IpAddr>,
     /// How long a member's own check needs to report a failure. Such a failure has its own problem.
     detection: Duration,
+    /// How long an answer must last before it shows that visitors use these ports.
+    pub(super) min_open: Duration,
     /// The best page that another member has shown in its last visit.
     others_page: Option<Page>,
     /// The page that this node has last shown while its check passed.
@@ -177,10 +179,12 @@ impl Addresses {
             targets: Vec::new(),
             answered: BTreeSet::new(),
             detection: Duration::ZERO,
+            min_open: Duration::ZERO,
             others_page: None,
             own_page: None,
         });
         new.detection = app.time_to_down().map_or(Duration::ZERO, |(_, hanging)| app.interval + hanging);
+        new.min_open = if app.has_guessed_ports() { App::GUESSED_PORT_DELAY } else { Duration::ZERO };
         let mut old = std::mem::replace(&mut new.targets, targets(known, app));
         let mut has_news = false;
         for target in &mut new.targets {
@@ -244,7 +248,7 @@ impl Addresses {
             let was_reported = same.as_ref().is_some_and(|it| it.is_reported);
             let (since, visits) = same.map_or((now, 1), |it| (it.since, it.visits.saturating_add(1)));
             let is_new_fault = verdict == Verdict::Fault && !self.answered.contains(&target.address);
-            let patience = self.detection.max(if is_new_fault { NEW_PATIENCE } else { PATIENCE });
+            let patience = self.detection.max(self.min_open).max(if is_new_fault { NEW_PATIENCE } else { PATIENCE });
             let is_reported = was_reported || (visits >= REPEATS && now.since(since) >= patience && !target.is_suspect);
             target.failure = Some(Failure { verdict, reply: reply.clone(), since, visits, is_reported });
         }
@@ -448,6 +452,7 @@ mod tests {
             targets: vec![target],
             answered: BTreeSet::new(),
             detection: Duration::ZERO,
+            min_open: Duration::ZERO,
             others_page: None,
             own_page: None,
         };

@@ -109,8 +109,8 @@ pub(crate) struct Visits {
     is_pair: bool,
     /// Whether there was a start or a reload, whose config may accept the closed ports.
     has_new_config: bool,
-    /// Whether it was a reload. Without a notifier, that is the only way to accept them.
-    is_reloaded: bool,
+    /// Whether the operator has asked to accept them. Without a notifier, that is the only way.
+    is_acceptance_requested: bool,
     /// The tests of this node's untested applications.
     tests: BTreeMap<AppName, Test>,
     /// Whether the operator has just accepted the tests that have failed.
@@ -149,7 +149,8 @@ impl Visits {
         }
         if self.has_new_config && known.has_loaded_handlers() {
             self.has_new_config = false;
-            if known.are_ports_closed_on_purpose() || self.is_reloaded && known.accepts_closed_ports() {
+            let is_requested = std::mem::take(&mut self.is_acceptance_requested);
+            if known.are_ports_closed_on_purpose() || is_requested && known.accepts_closed_ports() {
                 self.is_failure_accepted = true;
                 self.forget_closed_ports();
             }
@@ -274,11 +275,16 @@ impl Visits {
     pub(crate) fn repeat(&mut self) {
         self.planned = None;
         self.has_new_config = true;
-        self.is_reloaded = true;
         for visited in &mut self.apps {
             visited.addresses.iter_mut().for_each(|it| it.schedule.hurry());
             visited.check.iter_mut().chain(&mut visited.redirect).for_each(|it| it.schedule.hurry());
         }
+    }
+
+    /// Forgets the closed ports at the next tick. A mere reload does not, or each push would put such a server back into DNS.
+    pub(crate) fn accept_closed_ports(&mut self) {
+        self.repeat();
+        self.is_acceptance_requested = true;
     }
 
     fn plan(&mut self, known: &Known, names: &[(AppName, String)]) {
@@ -335,8 +341,10 @@ impl Visits {
         for visited in &mut self.apps {
             let app = known.settings.apps.iter().find(|app| app.name == visited.app);
             let mut watch = visited.watch.as_mut().zip(app);
-            if let (Some((watch, app)), Finding::Connection(connection)) = (&mut watch, finding) {
-                watch.finish(known, app, now.at, number, *connection);
+            if let (Some((watch, app)), Finding::Connection(connection)) = (&mut watch, finding)
+                && let Some(addresses) = &mut visited.addresses
+            {
+                watch.finish(known, app, now.at, number, *connection, addresses);
             }
 
             if let Some(addresses) = visited.addresses.as_mut().filter(|it| it.schedule.running == Some(number)) {

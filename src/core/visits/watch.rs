@@ -14,7 +14,7 @@
 //! because the observers take the address out of DNS.
 //!
 //! A server remembers these addresses across restarts. It forgets the closed ones if all its notifiers ignore
-//! `unreachable-address`, or at a reload if it has no notifier.
+//! `unreachable-address`, or at `picored reload --forget` if it has no notifier.
 
 mod observations;
 
@@ -50,6 +50,8 @@ pub(super) struct Watch {
     ports: Vec<Port>,
     /// Whether a visit has asked the other server since the last start.
     has_visited: bool,
+    /// How long a port must stay open before its loss counts.
+    min_open: Duration,
 }
 
 #[derive(Debug)]
@@ -67,6 +69,8 @@ struct Port {
     unreached_since: Option<Instant>,
     state: PortState,
     was_open: bool,
+    /// Since when it has been open, while that is too short for `was_open`.
+    opened: Option<Instant>,
     /// When it has opened again, if that is recent.
     reopened: Option<Instant>,
 }
@@ -90,6 +94,7 @@ impl Port {
             unreached_since: None,
             state: PortState::Open,
             was_open: false,
+            opened: None,
             reopened: None,
         }
     }
@@ -118,9 +123,12 @@ impl Port {
         member.presence.is_member() && (is_arriving || has_address)
     }
 
-    fn record_answer(&mut self, now: Instant, pause: Duration) {
+    fn record_answer(&mut self, now: Instant, pause: Duration, min_open: Duration) {
         let reopened = if self.state == PortState::Open { self.reopened } else { Some(now) };
-        *self = Self { reopened, was_open: true, ..Self::new(&self.member, self.address, now + pause) };
+        let since = self.opened.unwrap_or(now);
+        let was_open = self.was_open || now.since(since) >= min_open;
+        let opened = (!was_open).then_some(since);
+        *self = Self { reopened, was_open, opened, ..Self::new(&self.member, self.address, now + pause) };
     }
 
     /// Records a connection that was not accepted, and chooses its control.
@@ -180,7 +188,7 @@ impl Watch {
     }
 
     pub(super) fn stored(&self, app: &AppName) -> impl Iterator<Item = WatchedPort> {
-        self.ports.iter().map(|port| WatchedPort {
+        self.ports.iter().filter(|port| port.opened.is_none()).map(|port| WatchedPort {
             app: app.clone(),
             member: port.member.clone(),
             address: port.address,
@@ -219,8 +227,9 @@ impl Watch {
             let Some(page) = page else { continue };
             let pause = self.pause();
             let Some(port) = self.ports.iter_mut().find(|it| it.address.ip() == address) else {
-                let new = Port::new(member, SocketAddr::new(address, page.port), now + RECHECK);
-                self.ports.push(Port { was_open: true, ..new });
+                let mut new = Port::new(member, SocketAddr::new(address, page.port), now);
+                new.record_answer(now, RECHECK, self.min_open);
+                self.ports.push(new);
                 continue;
             };
 
@@ -232,13 +241,14 @@ impl Watch {
 
             port.address.set_port(page.port);
             port.member.clone_from(member);
-            port.record_answer(now, pause);
+            port.record_answer(now, pause, self.min_open);
         }
     }
 
     /// Stops watching the members that others have displaced from the `visited` ones. A member that is away stays, because its
     /// port may be closed after the reboot. A lost port stays until it answers.
     pub(super) fn retain_visited(&mut self, known: &Known, app: &App, visited: &Addresses) {
+        self.min_open = visited.min_open;
         self.ports.retain(|port| {
             let is_reported = port.state == PortState::Closed || port.reopened.is_some();
             is_reported || port.server(known, app).is_none() || visited.includes(port.address.ip())
@@ -276,13 +286,26 @@ impl Watch {
     pub(super) fn record_accepted(&mut self, now: Instant, address: SocketAddr) {
         let pause = self.pause();
         if let Some(port) = self.ports.iter_mut().find(|it| it.address == address) {
-            port.record_answer(now, pause);
+            port.record_answer(now, pause, self.min_open);
         }
     }
 
     /// Records the result of a control, or of a connection that has failed.
-    pub(super) fn finish(&mut self, known: &Known, app: &App, now: Instant, number: u64, connection: Connection) {
+    pub(super) fn finish(
+        &mut self,
+        known: &Known,
+        app: &App,
+        now: Instant,
+        number: u64,
+        connection: Connection,
+        visited: &mut Addresses,
+    ) {
         let Some(index) = self.ports.iter().position(|it| it.schedule.running == Some(number)) else { return };
+        // A guessed port that was open only briefly may have been certbot's. The next visit decides.
+        if self.ports[index].opened.is_some() {
+            self.ports.remove(index);
+            return visited.schedule.hurry();
+        }
         let third = self.third_site(known, app, &self.ports[index]);
 
         let port = &mut self.ports[index];

@@ -34,7 +34,7 @@ impl Driver {
     fn node_command(&mut self, call: NodeCall) {
         match call {
             NodeCall::Reload(Call { args, reply, .. }) => {
-                self.reload(Request { dry_run: args.dry_run, reply: Some(reply) });
+                self.reload(Request { kind: args, reply: Some(reply) });
             }
             NodeCall::Leave(Call { args, reply, .. }) => self.leave(args.now, reply),
             NodeCall::Maintenance(Call { args, reply, .. }) => self.maintain(args, reply),

@@ -347,7 +347,7 @@ impl Driver {
                 }
                 prepared = self.reload.prepared() => self.take_in(prepared),
                 asked = self.signals.next() => match asked {
-                    Asked::Reload => self.reload(Request { dry_run: false, reply: None }),
+                    Asked::Reload => self.reload(Request { kind: crate::admin::Reload::Apply, reply: None }),
                     Asked::End => {
                         self.service.stopping();
                         self.restart_note = Some(self.node.end_for_restart(self.clock.now()));

@@ -28,7 +28,7 @@ use super::rehearsal::Baseline;
 use super::rollout::{Audit, Sections};
 use super::versions::{self, Found};
 use super::{Driver, config_file, preview};
-use crate::admin::{ApiError, Reloaded, Reply};
+use crate::admin::{self, ApiError, Reloaded, Reply};
 use crate::apply::Client;
 use crate::checks::Prober;
 use crate::diagnostics::config_lint::{self, named_files};
@@ -43,8 +43,7 @@ const WAITING: usize = 16;
 /// A request for a reload.
 #[derive(Debug)]
 pub(super) struct Request {
-    /// Apply nothing.
-    pub(super) dry_run: bool,
+    pub(super) kind: admin::Reload,
     /// Where the answer goes. A signal gets none.
     pub(super) reply: Option<Reply<Reloaded>>,
 }
@@ -210,7 +209,8 @@ impl Driver {
             self.reload.waiting.extend(requests);
             return self.begin_reload();
         }
-        let (tries, orders): (Vec<_>, Vec<_>) = requests.into_iter().partition(|request| request.dry_run);
+        let (tries, orders): (Vec<_>, Vec<_>) =
+            requests.into_iter().partition(|request| request.kind == admin::Reload::DryRun);
         let prepared = prepared.and_then(|mut prepared| {
             prepared.warnings.extend(self.plan_keys(&prepared.keys, &mut prepared.plan)?);
             let ignored = prepared.comparison.overrides.ignored_edits(&self.reload.comparison.overrides);
@@ -224,6 +224,10 @@ impl Driver {
         }
         if !orders.is_empty() {
             let done = prepared.and_then(|prepared| self.apply(prepared));
+            if done.is_ok() && orders.iter().any(|order| order.kind == admin::Reload::Forget) {
+                self.prober.forget();
+                self.node.accept_closed_ports();
+            }
             self.retry_broken_files();
             self.report_config();
             notices::reloaded(
@@ -288,7 +292,7 @@ impl Driver {
         if plan.is_empty() && audit.trust.withdrawn.is_empty() {
             self.node.repeat_visits();
             // Files that the config names may still have changed, such as a renewed `ca_file`.
-            self.prober.reload(prober);
+            self.prober.reload(prober, &config.apps);
             self.handlers.host().replace_tls(tls);
             self.reload.config = Arc::new(config);
             self.reload.comparison = comparison;
@@ -307,7 +311,7 @@ impl Driver {
         self.apply_keys(keys);
         self.node.set_value_signers(self.clock.now(), &config);
         // A running handler keeps its config. Its next run uses the new one.
-        self.prober.reload(prober);
+        self.prober.reload(prober, &config.apps);
         self.handlers.host().replace_secrets(secrets);
         self.handlers.host().replace_tls(tls);
         let client = Client::new(self.reload.path.clone(), self.state.path().to_owned());

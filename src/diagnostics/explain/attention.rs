@@ -161,15 +161,20 @@ fn mismatch(handler: &str, MismatchStatus { node, differs, keys, has_failed }: &
 fn certificates(status: &Status, now: Wall) -> Vec<ProblemStatus> {
     let mut servers: BTreeMap<_, Vec<&str>> = BTreeMap::new();
     for CertificateStatus { node, app, handler, host, until } in &status.certificates {
-        servers.entry((handler, app, host, day_to_come(until, now))).or_default().push(node);
+        let has_ended = Wall::from_rfc3339(until).is_some_and(|until| until <= now);
+        let day = if has_ended { moment(until, now) } else { day_to_come(until, now) };
+        servers.entry((handler, app, host, has_ended, day)).or_default().push(node);
     }
-    let findings = servers.into_iter().map(|((handler, app, host, day), servers)| {
+    let findings = servers.into_iter().map(|((handler, app, host, has_ended, day), servers)| {
         let servers = list(&servers, 5);
         let loss = match app {
-            Some(app) => format!("the check of {app} on {servers} fails"),
+            Some(app) => format!("browsers refuse {app} on {servers}"),
             None => format!("{} cannot reach it from {servers}", handler.as_deref().unwrap_or_default()),
         };
-        let text = format!("the certificate of {host} ends on {day}. After that, {loss}");
+        let text = match has_ended {
+            true => format!("the certificate of {host} expired at {day}, so {loss}"),
+            false => format!("the certificate of {host} ends on {day}. After that, {loss}"),
+        };
         let kind = if app.is_some() { ProblemKind::Certificate } else { ProblemKind::HandlerCertificate };
         kind.about(host, text, format!("Renew it where {host} is served, and reload the server there."))
     });
@@ -512,7 +517,7 @@ mod tests {
         assert_eq!(
             texts,
             [
-                "the certificate of www.example.org ends on 2026-02-09 (in 8 days). After that, the check of www on web1 and web2 fails",
+                "the certificate of www.example.org ends on 2026-02-09 (in 8 days). After that, browsers refuse www on web1 and web2",
                 "the certificate of www.example.org ends on 2026-02-09 (in 8 days). After that, dns cannot reach it from web1",
             ]
         );

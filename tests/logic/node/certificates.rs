@@ -93,7 +93,18 @@ fn expiry_is_no_all_clear() {
     see(&mut net, 2, &Certificate::Unchecked);
     assert_eq!(listed(&net, 2), names([2]), "a check without a response changes nothing");
     assert_eq!(net.messages(120), NOTHING);
+    assert_eq!(listed(&net, 0), names([2]), "a check that skips verification goes on passing");
+
+    net.set_apps(2, false);
+    net.run(30_000);
     assert_eq!(listed(&net, 0), NOTHING, "from now on the failed check reports it");
+}
+
+#[test]
+fn certificate_that_has_expired_under_a_passing_check_is_reported() {
+    let (net, message) = reported(1, &[2], 0);
+    assert!(message.starts_with("A certificate has expired for www on web3."), "{message}");
+    assert_eq!(net.record(), names(0..3));
 }
 
 #[test]

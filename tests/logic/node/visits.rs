@@ -3,6 +3,7 @@
 mod changed_address;
 pub(crate) mod closed_port;
 mod first_seconds;
+mod guessed_port;
 mod new_address;
 mod port_removal;
 mod stranger;

@@ -195,7 +195,7 @@ async fn maintenance_recognizes_a_server_or_a_time_in_place_of_the_application()
 }
 
 #[tokio::test]
-async fn frozen_service_stays_down_through_a_restart_until_a_reload() {
+async fn frozen_service_stays_down_through_a_restart_and_a_reload_until_it_is_forgotten() {
     let site = Site::new();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let quick = "interval = \"200ms\"\ntimeout = \"1s\"\nrise = 1\nfall = 1";
@@ -215,9 +215,15 @@ async fn frozen_service_stays_down_through_a_restart_until_a_reload() {
     let node = site.start(&setup);
     let first = node.logs("a verdict", 1, is_verdict).await.remove(0);
     assert_eq!(first["state"], "down");
-    assert!(first["reason"].as_str().unwrap().contains("`picored reload` forgets that"), "{first:?}");
+    assert!(first["reason"].as_str().unwrap().contains("run `picored reload --forget`"), "{first:?}");
 
     assert_eq!(node.reload(&[]).await.0, Some(0));
+    node.signal(Signal::TERM);
+    node.end().await;
+    let node = site.start(&setup);
+    assert_eq!(node.logs("a verdict", 1, is_verdict).await[0]["state"], "down");
+
+    assert_eq!(node.reload(&["--forget"]).await.0, Some(0));
     node.logs("its return", 1, |line| is_verdict(line) && line["state"] == "up").await;
     node.signal(Signal::TERM);
     node.end().await;

@@ -64,6 +64,12 @@ impl ClosedPort {
     }
 
     pub(crate) fn remedy(&self, known: &Known) -> String {
+        let is_guess = known.settings.apps.iter().any(|app| app.name == self.app && app.has_guessed_ports());
+        let other_port = if is_guess { " If visitors use another port, set `port` in [[app]]." } else { "" };
+        self.repair(known) + other_port
+    }
+
+    fn repair(&self, known: &Known) -> String {
         const STEPS: &str = "Check its firewall, its uplink and whether its web server listens at that address";
 
         let server = &self.server;
@@ -280,7 +286,7 @@ impl Known {
         self.settings.handlers.iter().find(|handler| self.mode(handler).is_notifier && !ignores_closed_ports(handler))
     }
 
-    /// Whether no notifier reports closed ports. Only then may a reload forget them.
+    /// Whether no notifier reports closed ports. Only then may `reload --forget` forget them.
     pub(crate) fn accepts_closed_ports(&self) -> bool {
         self.has_loaded_handlers() && self.port_notifier().is_none()
     }
@@ -294,7 +300,7 @@ impl Known {
     pub(crate) fn acceptance_advice(&self) -> String {
         match self.port_notifier() {
             Some(handler) => acceptance_advice(handler),
-            None => "If the port is closed on purpose, run `picored reload` on all servers.".to_owned(),
+            None => "If the port is closed on purpose, run `picored reload --forget` on all servers.".to_owned(),
         }
     }
 }

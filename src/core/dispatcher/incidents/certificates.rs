@@ -29,15 +29,14 @@ impl Assessment<'_> {
             let Some(state) = known.node_states.get(server) else { continue };
             for report in state.apps.iter().filter(|report| self.handler.sees(&report.name)) {
                 let subject = Subject::Certificate(server.clone(), report.name.clone());
-                let finding = match &report.certificate {
+                let warning = report.certificate.warning(report.state == AppState::Down, known.seen.wall);
+                let finding = match (&report.certificate, warning) {
                     // After a restart, a failing check has not got as far as the certificate behind its redirect.
-                    Certificate::Fine if !matches!(report.state, AppState::Unknown | AppState::Down) => {
+                    (Certificate::Fine, _) if !matches!(report.state, AppState::Unknown | AppState::Down) => {
                         Finding::Working(GATHER)
                     }
-                    Certificate::Expiring { host, until }
-                        if member.presence.is_running() && *until > known.seen.wall =>
-                    {
-                        expiring.push((*until, server, host, subject.clone()));
+                    (_, Some((host, until))) if member.presence.is_running() => {
+                        expiring.push((until, server, host, subject.clone()));
                         Finding::Failing(Grade::Usual, GATHER)
                     }
                     _ => Finding::Unknown,
@@ -51,10 +50,11 @@ impl Assessment<'_> {
         let remaining = places(&change.remaining);
         let first = expiring.into_iter().filter(|(.., subject)| change.subjects.contains(subject)).min();
         let text = if let Some((until, server, host, _)) = first {
+            let (expires, is) = if until > known.seen.wall { ("expires soon", "is") } else { ("has expired", "was") };
             let until = until.rfc3339()[.."2026-01-31T12:00".len()].replace('T', " ");
             format!(
-                "A certificate expires soon for {changed}. The certificate of {host} on {server} is valid until {until} UTC, \
-                 and its check fails after that. Renew it, and reload the server that uses it."
+                "A certificate {expires} for {changed}. The certificate of {host} on {server} {is} valid until {until} UTC, \
+                 and browsers refuse it after that. Renew it, and reload the server that uses it."
             )
         } else if remaining.is_empty() {
             format!("All clear: no certificate expires soon for {changed}.")

@@ -358,10 +358,14 @@ fn site_without_alerts_names_the_reload_that_lets_the_new_server_in() {
     let mut net = with_closed_newcomer(prepared(1, 2, without_chat), 2, 60_000);
     let warning = found(&net, 0, &UnreachableAddress).unwrap();
     assert!(warning.text.ends_with("although web2 finds it on web1"), "{warning:?}");
-    assert!(warning.remedy.contains("web2 stays out of DNS") && warning.remedy.contains("run `picored reload`"));
+    assert!(
+        warning.remedy.contains("web2 stays out of DNS") && warning.remedy.contains("run `picored reload --forget`")
+    );
+    (0..2).for_each(|machine| net.node_mut(machine).repeat_visits());
+    net.run(120_000);
     assert_eq!(net.record(), names([0]));
 
-    net.node_mut(1).repeat_visits();
+    net.node_mut(1).accept_closed_ports();
     net.run(10_000);
     assert_eq!(net.record(), names(0..2));
 }

@@ -197,7 +197,7 @@ fn acceptance_or_a_hold_brings_the_server_back_or_keeps_it() {
 }
 
 #[test]
-fn site_without_alerts_keeps_the_server_out_through_restarts_until_a_reload() {
+fn site_without_alerts_keeps_the_server_out_through_restarts_and_reloads_until_the_port_is_accepted() {
     let mut net = Net::new(1);
     net.settle(3);
     net.run(60_000);
@@ -208,9 +208,11 @@ fn site_without_alerts_keeps_the_server_out_through_restarts_until_a_reload() {
         net.start(machine);
         net.run(60_000);
     }
+    (0..3).for_each(|machine| net.node_mut(machine).repeat_visits());
+    net.run(120_000);
     assert_eq!(net.record(), names([0, 1]));
 
-    (0..3).for_each(|machine| net.node_mut(machine).repeat_visits());
+    (0..3).for_each(|machine| net.node_mut(machine).accept_closed_ports());
     net.run(20_000);
     assert_eq!(net.record(), names(0..3));
 }
