@@ -2,6 +2,7 @@
 //! need port 80, HTTPS or a public address.
 
 use std::fs;
+use std::io::Write;
 use std::path::Path;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
@@ -287,5 +288,20 @@ fn script_gets_a_port_only_with_the_flag() {
         let dir = tempfile::tempdir().unwrap();
         init(dir.path(), "", &[&FLAGS[..], &["--yes", "--try=no", "--check=http://127.0.0.1:9000/", flag]].concat());
         assert_eq!(written(dir.path()).apps[0].port, expected);
+    }
+}
+
+#[test]
+fn tcp_check_expects_the_status_code_of_a_greeting() {
+    for (greeting, keys, fails) in [
+        ("220 mail.example.org ESMTP\r\n", ", expect_body = \"220\"", false),
+        ("421 Service not available\r\n", ", expect_body = \"220\"", true),
+        ("SSH-2.0-Example\r\n", "", false),
+    ] {
+        let address = Listener::new().serve_blocking(|mut it| drop(it.write(greeting.as_bytes()))).to_string();
+
+        let (check, warnings) = with_flags(&["--check", &address]);
+        assert_eq!(check, format!("{{ tcp = \"{address}\"{keys} }}"));
+        assert_eq!(warnings.contains("fails now"), fails, "{warnings}");
     }
 }

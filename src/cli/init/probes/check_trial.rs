@@ -9,7 +9,7 @@ use picored_core::types::failure::FailureKind;
 use url::Url;
 
 use super::rate_limit::RateLimit;
-use super::trial;
+use super::{greeting, trial};
 use crate::checks::browse::title_text;
 use crate::checks::look::{Request, Response};
 use crate::checks::welcome::is_welcome_page;
@@ -26,7 +26,7 @@ const MAX_TIMEOUT: u64 = 60;
 const OWN_PORT: &str = "the application's own port, such as http://127.0.0.1:8080/";
 const SEE_SECRETS: &str = "see `picored help other-checks.secrets-and-client-certificates`";
 
-/// Sets the timeout in `answers`.
+/// Sets the timeout and the expected greeting in `answers`.
 ///
 /// # Errors
 /// Why the check is no good as it is.
@@ -34,6 +34,12 @@ pub(crate) fn run(answers: &mut Answers) -> Result<(), String> {
     let Some(check) = answers.check.clone() else { return Ok(()) };
     let response = response(&check);
     answers.timeout = response.as_ref().and_then(|response| timeout(response.duration));
+    if check.is_tcp()
+        && let Some(greeting) = greeting::read(check.answer())
+    {
+        answers.greeting = Some(greeting.code);
+        answers.timeout = timeout(greeting.duration);
+    }
 
     let Some(app) = answers.config()?.apps.pop() else { return Ok(()) };
     let mut verdict = trial::check(&app);

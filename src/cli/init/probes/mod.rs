@@ -4,6 +4,7 @@
 
 pub(super) mod check_trial;
 pub(super) mod fast_checks;
+mod greeting;
 pub(super) mod own_address;
 pub(super) mod provider_trial;
 mod rate_limit;
