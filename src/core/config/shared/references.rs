@@ -131,7 +131,7 @@ mod tests {
     #[test]
     fn paths_are_replaced_in_any_spelling_and_nowhere_else() {
         let text = "# '/a'\r\nsecrets = { a.file = '//a', b.file = '/b/a' }\r\n[[handler]]\r\nsource = \"file:/\\u0061\"\r\nconfig.x = '/a'";
-        let edited = with_paths(&file(text), |path| (path == "/a").then(|| "/new".into()));
+        let edited = with_paths(&file(text), |path| (path == Path::new("/a")).then(|| "/new".into()));
         assert_eq!(edited.text, text.replace("'//a'", "\"/new\"").replace("\\u0061", "new"));
     }
 }
