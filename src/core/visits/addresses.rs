@@ -247,8 +247,9 @@ impl Addresses {
             let same = before.filter(|it| it.verdict == verdict);
             let was_reported = same.as_ref().is_some_and(|it| it.is_reported);
             let (since, visits) = same.map_or((now, 1), |it| (it.since, it.visits.saturating_add(1)));
+            // The answer of another address, which makes this one a fault, may be certbot's.
             let is_new_fault = verdict == Verdict::Fault && !self.answered.contains(&target.address);
-            let patience = self.detection.max(self.min_open).max(if is_new_fault { NEW_PATIENCE } else { PATIENCE });
+            let patience = self.detection.max(if is_new_fault { self.min_open + NEW_PATIENCE } else { PATIENCE });
             let is_reported = was_reported || (visits >= REPEATS && now.since(since) >= patience && !target.is_suspect);
             target.failure = Some(Failure { verdict, reply: reply.clone(), since, visits, is_reported });
         }

@@ -128,6 +128,7 @@ impl Port {
         let since = self.opened.unwrap_or(now);
         let was_open = self.was_open || now.since(since) >= min_open;
         let opened = (!was_open).then_some(since);
+        let pause = if was_open { pause } else { RETRY };
         *self = Self { reopened, was_open, opened, ..Self::new(&self.member, self.address, now + pause) };
     }
 
