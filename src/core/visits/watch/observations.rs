@@ -53,9 +53,10 @@ impl Watch {
 /// web3 has only banned the other servers, and web1 is dead. If web2 alone kept web3 out of DNS and then died too, no majority
 /// would be left to put the last working server back.
 fn has_second_watcher(known: &Known, app: &AppName, watched: &NodeName) -> bool {
-    let may_return = |name: &NodeName| {
-        let verdict = known.membership.verdict(name);
-        verdict.is_some_and(|verdict| known.seen.at.since(verdict.since) < known.settings.turns.reboot_within)
+    let may_return = |name: &NodeName| match known.membership.verdict(name) {
+        Some(verdict) => known.seen.at.since(verdict.since) < known.settings.turns.reboot_within,
+        // A goodbye arrives a moment before the verdict on its sender. A report that paused for that moment would end the removal.
+        None => known.membership.active().any(|it| it.name == *name),
     };
 
     known.view.current().any(|(name, member)| {

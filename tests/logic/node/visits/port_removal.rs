@@ -91,6 +91,22 @@ fn server_stays_out_while_its_watchers_restart_or_reboot() {
 }
 
 #[test]
+fn server_stays_out_while_a_watcher_is_stopped_and_started() {
+    for (machine, pause) in [(0, 1000), (1, 1000), (1, 30_000), (2, 1000)] {
+        let mut net = without_third(Firewall::Closed);
+        net.stop(machine);
+        net.run_until("it has ended", 60_000, |net| !net.is_running(machine));
+        net.run(pause);
+        net.start(machine);
+        net.run(60_000);
+
+        let runs = net.runs().into_iter().filter(|(.., run)| run.delivery.key.handler.as_str() == "dns");
+        assert!(!runs.flat_map(|(.., run)| wanted(run)).any(|it| it == "web3"), "{machine} for {pause} ms");
+        assert_eq!(net.record(), names([0, 1]));
+    }
+}
+
+#[test]
 fn banned_peers_never_cost_the_last_working_server() {
     let failures: [fn(&mut Net); 3] = [
         |net| (0..2).for_each(|machine| net.set_apps(machine, false)),
