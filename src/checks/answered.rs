@@ -89,6 +89,11 @@ impl Answered {
         Self { journal: Some(journal), apps: Mutex::new(stored) }
     }
 
+    /// A copy of the facts that persists nothing.
+    pub(super) fn copy(&self) -> Self {
+        Self { journal: None, apps: Mutex::new(decode(&encode(&self.apps()))) }
+    }
+
     /// Lets `change` read and change the step of `target`.
     pub(super) fn update<T>(&self, target: &Target<'_>, change: impl FnOnce(&mut Step) -> T) -> T {
         let mut apps = self.apps();

@@ -225,6 +225,12 @@ impl Prober {
         *self = Self { answered: self.answered.clone(), ..new };
     }
 
+    /// The same prober, which knows what has answered the checks of `running`, and changes nothing there.
+    #[must_use]
+    pub fn with_memory_of(self, running: &Self) -> Self {
+        Self { answered: Arc::new(running.answered.copy()), ..self }
+    }
+
     /// Forgets which ports, services and certificates have worked. So an operator can end a failure after closing a port or
     /// replacing a service on purpose.
     pub fn forget(&self) {

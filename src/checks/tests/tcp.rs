@@ -60,6 +60,8 @@ async fn service_that_has_reacted_must_do_so_through_a_reload_until_it_is_forgot
 
     prober.reload(stepping_prober(&[]), std::slice::from_ref(&app));
     assert!(prober.probe(&App { timeout: SHORT, ..app.clone() }).await.is_err());
+    let trial = stepping_prober(&[]).with_memory_of(&prober);
+    assert!(trial.probe(&App { timeout: SHORT, ..app.clone() }).await.is_err());
     prober.forget();
     assert_eq!(prober.probe(&app).await, Ok(()));
 }

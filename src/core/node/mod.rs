@@ -73,6 +73,7 @@ pub use self::reconfigure::Reconfiguration;
 pub use crate::boundary::orders::{Held, Maintained, Maintenance, RemoteMaintenanceError};
 pub use crate::boundary::{ActionResults, Input, Invocation, JobVerdict, Notice, Output, Stored};
 pub use crate::cluster::known::cost::Cost;
+pub use crate::cluster::known::websites::website_ports;
 pub use crate::cluster::settings::{Settings, SettingsError};
 pub use crate::dispatcher::ManualError;
 pub use crate::jobs::{MIN_JOB_GAP, UnknownApp};

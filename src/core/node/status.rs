@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::Node;
-use crate::cluster::known::websites::origins;
+use crate::cluster::known::websites::website_ports;
 use crate::cluster::view::{Member, MemberApp};
 use crate::config::App;
 use crate::local::Local;
@@ -33,9 +33,8 @@ impl Node {
 
     /// The ports at which visitors ask this node for `app`, if it is a website that gets test visits.
     pub fn visitor_ports(&self, app: &App) -> Vec<u16> {
-        let is_trial = self.known.membership.identity().address.ip().is_loopback();
-        let origins = origins(app, is_trial).filter(|_| self.known.settings.test_visits);
-        origins.into_iter().flatten().map(|(_, port)| port).collect()
+        let address = self.known.membership.identity().address.ip();
+        if self.known.settings.test_visits { website_ports(app, address) } else { Vec::new() }
     }
 
     /// A snapshot of what this node knows and does.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use hyper::StatusCode;
 use picored_core::boundary::visit::Visit;
 use picored_core::config::App;
-use picored_core::node::Input;
+use picored_core::node::{Input, website_ports};
 use picored_core::types::certificate::Certificate;
 use picored_core::types::failure::Failure;
 use picored_core::types::name::AppName;
@@ -43,15 +43,20 @@ impl Driver {
         });
     }
 
-    /// Makes one check of the application `name` as the config file has it, whether or not that has been reloaded.
+    /// Makes one check of the application `name` as the config file has it, whether or not that has been reloaded. It fails
+    /// for all that the running checks remember, or a push would report that a broken server passes.
     pub(super) fn try_check(&self, name: AppName, reply: Reply<TriedCheck>) {
         let path = self.reload.path().to_owned();
         let names = self.node.published_names(&name);
         let tls = self.handlers.host().tls();
+        let running = self.prober.clone();
         tokio::spawn(async move {
             let prepared = tokio::task::spawn_blocking(move || prepare_trial(&path, &name, names, tls)).await;
             let answer = match prepared.unwrap_or_else(|fault| Err(fault.to_string())) {
-                Ok((prober, app)) => Ok(TriedCheck { error: Box::pin(prober.probe(&app)).await.err() }),
+                Ok((prober, app)) => {
+                    let prober = prober.with_memory_of(&running);
+                    Ok(TriedCheck { error: Box::pin(prober.probe(&app)).await.err() })
+                }
                 Err(reason) => Err(ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, reason)),
             };
             // The caller may be gone.
@@ -92,7 +97,9 @@ fn prepare_trial(path: &Path, name: &AppName, mut names: Vec<String>, tls: Arc<T
     let prober = prober.redacting(Secrets::read_for_daemon(&config, &[]).map_err(|errors| errors[0].to_string())?);
 
     names.extend(config.published_names(app));
-    Ok((prober.for_site(names, Vec::new()), app.clone()))
+    let address = config.node.advertise.unwrap_or(config.node.bind).ip();
+    let ports = if config.cluster.test_visits { website_ports(app, address) } else { Vec::new() };
+    Ok((prober.for_site(names, ports), app.clone()))
 }
 
 /// Runs a check in its own task, so that a panic becomes a failed result. Dropping the future aborts the task.

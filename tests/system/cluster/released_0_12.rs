@@ -166,7 +166,7 @@ async fn silence_of_what_has_answered_is_a_failure() {
     let node = site.start_by(command, &setup);
 
     for (app, words) in [
-        ("mail", "has answered before"),
+        ("mail", "has worked before"),
         ("closed", "connection refused"),
         ("frozen", "timed out"),
         ("broken", "status 503"),

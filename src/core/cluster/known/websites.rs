@@ -35,6 +35,11 @@ pub(crate) fn origins(app: &App, is_trial: bool) -> Option<Vec<(&str, u16)>> {
     }
 }
 
+/// Those ports, on a node that gossips at `address`.
+pub fn website_ports(app: &App, address: IpAddr) -> Vec<u16> {
+    origins(app, address.is_loopback()).into_iter().flatten().map(|(_, port)| port).collect()
+}
+
 impl Known {
     /// Whether this node's `app` must answer another member before it is published.
     pub(crate) fn is_untested(&self, app: &App) -> bool {
