@@ -29,6 +29,8 @@ const HEAD: usize = 8;
 const _: () = assert!(HEAD <= super::MIN_SECRET_BYTES);
 /// How many layers of escapes are undone: the daemon's own, and two of a server.
 const MAX_ESCAPE_DEPTH: usize = 3;
+/// What a cut can leave of the longest escape, which is JSON's `\u0037` inside two more strings.
+const MAX_ESCAPE_REST_BYTES: usize = 8;
 
 /// The search patterns for one value, one per encoding.
 pub(super) struct Needles(Vec<Needle>);
@@ -140,6 +142,15 @@ pub(super) fn without(text: &[u8], needles: &[Arc<Needles>]) -> Option<Vec<u8>> 
 
 /// Returns how many bytes at the start of `text` are the remainder of a truncated secret.
 pub(super) fn cut_at_start(text: &[u8], needles: &[Arc<Needles>]) -> usize {
+    // The cut may have gone through an escape. The `37` of `%37` would then hide all that follows it.
+    let is_of_escape = |byte: &&u8| byte.is_ascii_hexdigit() || b"\\u".contains(byte);
+    let longest = text.iter().take(MAX_ESCAPE_REST_BYTES).take_while(is_of_escape).count();
+    let ends = (0..=longest).filter_map(|skipped| Some(skipped + remainder(&text[skipped..], needles)?));
+    ends.max().unwrap_or(0)
+}
+
+/// The length of the end of a secret with which `text` begins.
+fn remainder(text: &[u8], needles: &[Arc<Needles>]) -> Option<usize> {
     let ends = depths(text).map(|depth| {
         let (bytes, places): (Vec<u8>, Vec<Range<usize>>) = units(text, depth).unzip();
         let borders = borders(&bytes);
@@ -150,7 +161,7 @@ pub(super) fn cut_at_start(text: &[u8], needles: &[Arc<Needles>]) -> usize {
         });
         matched.max().filter(|matched| *matched >= MIN_FRAGMENT_BYTES).map(|matched| places[matched - 1].end)
     });
-    ends.flatten().max().unwrap_or(0)
+    ends.flatten().max()
 }
 
 /// The search state for one needle.
@@ -394,6 +405,7 @@ mod tests {
 
     #[test]
     fn overlapping_secrets_are_redacted_as_one() {
+        assert_eq!(cut_at_start(b"74%2Dhorse and more", &needles), 10, "the cut goes through an escape");
         let needles = ["abcdabcdabcd", "dabcdxyz"].map(|secret| Arc::new(Needles::new(secret.as_bytes())));
         let clean = |text: &str| String::from_utf8(without(text.as_bytes(), &needles).unwrap()).unwrap();
         assert_eq!(clean("-abcdabcdabcdabcdxyz-dabcdxyz"), "-[secret]-[secret]");
