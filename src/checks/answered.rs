@@ -69,6 +69,13 @@ pub(super) struct Target<'a> {
 /// The facts of each step of one application, at some moment.
 pub(super) struct Facts(Vec<(Place, BTreeMap<Fact, String>)>);
 
+impl Facts {
+    /// The address that has shown `fact` in this `place`.
+    pub(super) fn address(self, place: Place, fact: Fact) -> Option<String> {
+        self.0.into_iter().find(|(of, _)| *of == place)?.1.remove(&fact)
+    }
+}
+
 #[derive(Default)]
 pub(super) struct Answered {
     journal: Option<Journal>,

@@ -139,8 +139,8 @@ pub struct Prober {
     answered: Arc<Answered>,
     /// The names, beside a check's own, to which it follows a redirect by default.
     published_names: Vec<String>,
-    /// The ports at which visitors ask for those names.
-    visitor_ports: Vec<u16>,
+    /// The ports at which visitors ask for those names, as far as they are known. `None` if they are not tested.
+    visitor_ports: Option<Vec<u16>>,
     timer: Timer,
 }
 
@@ -200,7 +200,7 @@ impl Prober {
                 lookups: Arc::default(),
                 answered: Arc::default(),
                 published_names: Vec::new(),
-                visitor_ports: Vec::new(),
+                visitor_ports: None,
                 timer: Timer::REAL,
             }),
             false => Err(errors),
@@ -239,7 +239,7 @@ impl Prober {
 
     /// A prober for an application that is published under these `names`, and that visitors ask for at these `ports`.
     #[must_use]
-    pub fn for_site(&self, names: Vec<String>, ports: Vec<u16>) -> Self {
+    pub fn for_site(&self, names: Vec<String>, ports: Option<Vec<u16>>) -> Self {
         Self { published_names: names, visitor_ports: ports, ..self.clone() }
     }
 

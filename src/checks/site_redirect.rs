@@ -15,10 +15,13 @@ use url::Url;
 
 use super::Prober;
 use super::answered::{Facts, HAS_ANSWERED, Place, Target};
+use super::browse::title_text;
+use super::compare::READ_BYTES;
 use super::fetch::NoResponse;
 use super::http::{Answer, Reading, Redirect};
 use super::step::{Fault, Outcome, Response, Verdict};
 use super::walk::{self, End, Trail};
+use super::welcome::is_welcome_page;
 use crate::sys::clock;
 
 /// What a CDN adds to a request that has reached it over HTTPS.
@@ -128,7 +131,8 @@ impl Prober {
         };
         while let Some(mut hop) = self.next_hop(app, &mut chain, &redirect) {
             let (verdict, result) = self.visit_with_any_certificate(app, &mut hop).await;
-            if let (Ok(answer), Some(tls)) = (&result, &hop.request.tls) {
+            // A certificate for other names may be another site's, whose expiry concerns no visitor of this one.
+            if let (Ok(answer @ Answer { has_name: true, .. }), Some(tls)) = (&result, &hop.request.tls) {
                 let end = self.answered.update(&hop.target, |step| step.judge_dates(answer.end, clock::now()));
                 if let Some(until) = end.filter(|_| *certificate == Certificate::Fine) {
                     *certificate = Certificate::Expiring { host: tls.server_name.to_string(), until };
@@ -140,7 +144,8 @@ impl Prober {
                 (Verdict::Pass, _) => return Ok(Arrival::Page),
                 (Verdict::Unknown | Verdict::Untrusted, _) => break,
                 (Verdict::Fail(fault), result) => {
-                    let may_be_other_site = hop.is_unverified() && fault != Fault::Unreachable;
+                    let may_be_other_site =
+                        hop.is_unverified() && !matches!(fault, Fault::Unreachable | Fault::BadBody);
                     if may_be_other_site && self.serves_cdn(app, &chain).await {
                         return Ok(Arrival::Page);
                     }
@@ -217,7 +222,7 @@ impl Prober {
     /// tell, because a site's own self-signed certificate often lacks them too.
     async fn serves_cdn(&self, app: &App, Chain { names, trail, .. }: &Chain) -> bool {
         let Some(plain) = trail.requests().iter().rfind(|it| it.tls.is_none()) else { return false };
-        let mut request = HttpCheck { method: CheckMethod::Get, expect_body: None, ..plain.clone() };
+        let mut request = HttpCheck { method: CheckMethod::Get, ..plain.clone() };
         request.headers.push((FORWARDED_HTTPS.0.to_owned(), FORWARDED_HTTPS.1.to_owned()));
 
         // A redirect to the same page, or to another name, is what the web server says to everybody.
@@ -225,7 +230,7 @@ impl Prober {
             to.set_scheme("http").and_then(|()| to.set_port(from.port())).ok()?;
             (to.host() == from.host() && to.path() != from.path()).then_some(to)
         };
-        let reading = Reading::Search(app.timeout / 4);
+        let reading = Reading::Keep { bytes: READ_BYTES, wait: Some(app.timeout / 4) };
         let route = walk::Route { choose: &over_http, header: Some(FORWARDED_HTTPS), reading };
         let visit = async {
             let answer = self.fetch(app, &request, reading).await.ok()?;
@@ -234,7 +239,10 @@ impl Prober {
 
         let Some(Some(walk)) = self.timer.timeout(app.timeout, pin!(Box::pin(visit))).await else { return false };
         match walk.end {
-            End::Page => walk.answer.status < 500 && walk.answer.status != 429 && walk.answer.verdict.is_ok(),
+            // Port 80 may have no way to the application, and then gives a 403, a 404 or the web server's own page.
+            End::Page => {
+                matches!(walk.answer.status, 200..300 | 401) && !is_welcome_page(&title_text(&walk.answer.body))
+            }
             End::OtherSite(login) => !names.contains(&login),
             End::TooManyRedirects | End::Failed(_) => false,
         }

@@ -18,20 +18,25 @@ use super::Prober;
 use super::answered::{HAS_ANSWERED, Place, Target};
 use super::http::Redirect;
 use super::site_redirect::Route;
-use super::step::Verdict;
+use super::step::{Fact, Verdict};
 
 /// How long a comparison counts. It is repeated every six hours.
 const COMPARISON_LIFETIME: Duration = Duration::from_secs(7 * 3600);
+/// What stands between the ports in the address of their step.
+const SEPARATOR: &str = " and ";
 
 impl Prober {
     pub(super) async fn probe_web_server(&self, app: &App, certificate: &mut Certificate) -> Result<(), Failure> {
-        if self.published_names.is_empty() || self.visitor_ports.is_empty() {
+        let Some(ports) = self.visitor_ports.as_deref().filter(|_| !self.published_names.is_empty()) else {
+            return Ok(());
+        };
+        if ports.is_empty() && app.port.is_some() {
             return Ok(());
         }
 
         let has_socket = matches!(&app.check, Check::Http(check) if check.options.socket.is_some());
-        if has_socket || !self.visitor_ports.contains(&app.check.port()) {
-            return self.probe_ports(app).await;
+        if has_socket || !ports.contains(&app.check.port()) {
+            return self.probe_ports(app, ports).await;
         }
 
         if let Check::Http(check) = &app.check
@@ -64,12 +69,23 @@ impl Prober {
 
     /// Fails if all the visitors' ports refuse, although one has been open. This sends no request, because the web server may
     /// get its backends from this check, and its errors would then keep them all out for good.
-    async fn probe_ports(&self, app: &App) -> Result<(), Failure> {
-        let ports = Vec::from_iter(self.visitor_ports.iter().map(u16::to_string)).join(" and ");
-        let target = Target { app: &app.name, place: Place::Ports, address: ports.clone() };
+    async fn probe_ports(&self, app: &App, ports: &[u16]) -> Result<(), Failure> {
+        if !ports.is_empty() && self.try_ports(app, ports).await? == Verdict::Pass {
+            return Ok(());
+        }
 
+        // An edit of `port` or of the check's kind changes these ports, but does not start a dead web server.
+        let earlier = self.answered.facts(&app.name).address(Place::Ports, Fact::Answer);
+        let earlier = Vec::from_iter(earlier.iter().flat_map(|it| it.split(SEPARATOR)).flat_map(str::parse::<u16>));
+        if !earlier.is_empty() {
+            self.try_ports(app, &earlier).await?;
+        }
+        Ok(())
+    }
+
+    async fn try_ports(&self, app: &App, ports: &[u16]) -> Result<Verdict, Failure> {
         let connect = async {
-            for &port in &self.visitor_ports {
+            for &port in ports {
                 match TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await {
                     Err(error) if error.kind() == ErrorKind::ConnectionRefused => {}
                     result => return result.map(drop),
@@ -81,15 +97,17 @@ impl Prober {
             Some(Ok(())) => true,
             Some(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => false,
             // An overloaded web server still serves some visitors.
-            _ => return Ok(()),
+            _ => return Ok(Verdict::Pass),
         };
 
+        let address = Vec::from_iter(ports.iter().map(u16::to_string)).join(SEPARATOR);
+        let target = Target { app: &app.name, place: Place::Ports, address };
         let is_guess = app.has_guessed_ports();
         let verdict = self.answered.update(&target, |step| step.judge_ports(is_open, is_guess, Instant::now()));
         if !matches!(verdict, Verdict::Fail(_)) {
-            return Ok(());
+            return Ok(verdict);
         }
         let advice = if is_guess { ". If clients use another port, set `port`" } else { "" };
-        Err(format!("the web server refuses connections at port {ports} ({HAS_ANSWERED}){advice}").into())
+        Err(format!("the web server refuses connections at port {} ({HAS_ANSWERED}){advice}", target.address).into())
     }
 }

@@ -68,17 +68,29 @@ pub(super) async fn search(
     doing: &mut &'static str,
 ) -> Result<(), String> {
     let deadline = Instant::now() + wait;
-    timeout_at(deadline, judge(check, headers, body, deadline, doing)).await.unwrap_or(Ok(()))
+    timeout_at(deadline, read(check, headers, body, deadline, doing)).await.map_or(Ok(()), |read| read.map(drop))
 }
 
-/// Reads and searches the body to its end. With `stream`, reads only until `expect_body` is found.
+/// Reads and searches the whole body. One that cannot be searched for `reject_body` fails too.
 pub(super) async fn judge(
+    check: &HttpCheck,
+    headers: &Headers,
+    body: impl Body,
+    deadline: Instant,
+    doing: &mut &'static str,
+) -> Result<(), String> {
+    read(check, headers, body, deadline, doing).await?.map_or(Ok(()), Err)
+}
+
+/// Reads the body to its end, or with `stream` only until `expect_body` is found. Returns why it may contain `reject_body`
+/// although that was not found.
+async fn read(
     check: &HttpCheck,
     headers: &Headers,
     mut body: impl Body,
     deadline: Instant,
     doing: &mut &'static str,
-) -> Result<(), String> {
+) -> Result<Option<String>, String> {
     let needs_stream = !check.stream && headers.content_type.starts_with("text/event-stream");
     *doing = if needs_stream { "reading an event stream, which needs `stream = true`" } else { "reading the body" };
     let [mut expected, mut rejected] = [&check.expect_body, &check.options.reject_body].map(|text| {
@@ -122,7 +134,7 @@ pub(super) async fn judge(
 
     match expected {
         Some(search) => Err(search.not_found(is_complete)),
-        None => rejected.and_then(|search| search.obstacle()).map_or(Ok(()), Err),
+        None => Ok(rejected.and_then(|search| search.obstacle())),
     }
 }
 

@@ -111,13 +111,24 @@ pub(super) struct Answer {
     pub(super) verdict: Result<(), String>,
     /// When the server's certificate expires, if that is soon or in the past.
     pub(super) end: Option<Wall>,
+    /// Whether that certificate has the requested name, whoever has issued it.
+    pub(super) has_name: bool,
 }
 
 impl Answer {
     /// An answer of which nothing else is known.
     pub(super) fn bare(status: u16, verdict: Result<(), String>) -> Self {
         let rate_limit = BTreeMap::new();
-        Self { status, body: Vec::new(), redirect: None, is_from_nginx: false, rate_limit, verdict, end: None }
+        Self {
+            status,
+            body: Vec::new(),
+            redirect: None,
+            is_from_nginx: false,
+            rate_limit,
+            verdict,
+            end: None,
+            has_name: false,
+        }
     }
 }
 
@@ -130,7 +141,7 @@ pub(super) async fn ask(
 ) -> Result<Answer, Failure> {
     let is_http2 = request.check.options.protocol != CheckProtocol::Http1;
     // TLS and HTTP/2 have large futures. They are boxed so that a plain check does not pay for them.
-    let (stream, end): (Box<dyn Stream>, _) = match (&request.check.tls, config) {
+    let (stream, end, has_name): (Box<dyn Stream>, _, _) = match (&request.check.tls, config) {
         (Some(tls), Some(config)) => {
             *doing = "in the TLS handshake";
             let name = server_name(&tls.server_name)?;
@@ -140,9 +151,10 @@ pub(super) async fn ask(
                 return Err("the server does not offer HTTP/2".into());
             }
             let end = config.end_if_soon(&name, &stream, clock::now());
-            (stream, end)
+            let has_name = tls::has_name(&stream, &name);
+            (stream, end, has_name)
         }
-        _ => (Box::new(transport), None),
+        _ => (Box::new(transport), None, false),
     };
     *doing = "waiting for the response";
     let answer = if is_http2 {
@@ -150,7 +162,7 @@ pub(super) async fn ask(
     } else {
         exchange(request, stream, doing).await?
     };
-    Ok(Answer { end, ..answer })
+    Ok(Answer { end, has_name, ..answer })
 }
 
 fn server_name(host: &Host) -> Result<ServerName<'static>, String> {
@@ -210,7 +222,16 @@ async fn evaluate(
     };
     let redirect = is_redirect.then_some(Redirect { status, location: headers.location });
     let is_from_nginx = matches!(headers.server.split('/').next(), Some("nginx" | "openresty"));
-    Answer { status, body: kept, redirect, is_from_nginx, rate_limit: headers.rate_limit, verdict, end: None }
+    Answer {
+        status,
+        body: kept,
+        redirect,
+        is_from_nginx,
+        rate_limit: headers.rate_limit,
+        verdict,
+        end: None,
+        has_name: false,
+    }
 }
 
 fn ranges(ranges: &[(u16, u16)]) -> String {

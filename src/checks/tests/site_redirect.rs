@@ -22,7 +22,7 @@ fn redirecting(location: String) -> Recorder {
 async fn verdict(host: &str, status: u16, keys: &str) -> Result<(), String> {
     let target = Recorder::start(move |_| response(status, "", ""));
     let front = redirecting(format!("http://{host}:{}/", target.address().port()));
-    stepping_prober(&[]).for_site(vec!["shop.example".into()], Vec::new()).probe(&checking(&front, keys)).await
+    stepping_prober(&[]).for_site(vec!["shop.example".into()], None).probe(&checking(&front, keys)).await
 }
 
 /// Lets `listener` answer the redirected request of one probe.
@@ -123,6 +123,7 @@ async fn page_behind_a_redirect_must_be_whole_and_the_own_one_must_lack_the_reje
         ("/login", &cut, Some("connection closed before the response was complete")),
         ("/", &error, Some("body contains \"Fatal error\"")),
         ("/login", &error, None),
+        ("/", &response(200, "content-encoding: br\r\n", "unreadable"), None),
     ] {
         let (target, _task) = server(answer, None).await;
         let front = redirecting(target.url.join(page).unwrap().into());

@@ -195,6 +195,8 @@ async fn error_behind_an_untrusted_certificate_passes_if_a_cdn_gets_a_page_over_
         ("https://localhost/login", "401", true),
         ("https://login.example.net/", "", true),
         ("502", "", false),
+        ("404", "", false),
+        ("welcome", "", false),
         ("https://localhost/login", "502", false),
         ("https://localhost/", "200", false),
         ("https://www.localhost/login", "200", false),
@@ -209,6 +211,7 @@ async fn error_behind_an_untrusted_certificate_passes_if_a_cdn_gets_a_page_over_
             };
             match answer.parse() {
                 Ok(status) => response(status, "", ""),
+                Err(_) if answer == "welcome" => response(200, "", "<title>Welcome to nginx!</title>"),
                 Err(_) => response(301, &format!("location: {answer}\r\n"), ""),
             }
         });
@@ -226,14 +229,18 @@ async fn error_behind_an_untrusted_certificate_passes_if_a_cdn_gets_a_page_over_
 async fn unverified_certificate_that_expires_has_a_warning_and_passes() {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let address = listener.local_addr().unwrap();
-    let location = format!("location: https://localhost:{}/\r\n", address.port());
-    let front = Recorder::start(move |_| response(301, &location, ""));
+    let redirected = |name: &str| {
+        let location = format!("location: https://{name}:{}/\r\n", address.port());
+        let front = Recorder::start(move |_| response(301, &location, ""));
+        (super::checking(&front, &format!("headers = {{ Host = '{name}' }}")), front)
+    };
+    let [(own, _front), (other, _other_front)] = ["localhost", "www.example.org"].map(redirected);
     let direct = app(&check(address, "localhost", Trust::Anyone), PATIENT);
 
-    for app in [direct, super::checking(&front, "headers = { Host = 'localhost' }")] {
+    for (app, is_own) in [(direct, true), (own, true), (other, false)] {
         let prober = stepping_prober(&[]);
         for (file, has_warning) in
-            [("expired.pem", false), ("self.pem", false), ("expired.pem", true), ("self.pem", false)]
+            [("expired.pem", false), ("self.pem", false), ("expired.pem", is_own), ("self.pem", false)]
         {
             let mut certificate = Certificate::Unchecked;
             tokio::select! {

@@ -10,7 +10,7 @@ use crate::checks::Prober;
 const NAME: &str = "www.example.org";
 
 fn site_prober(ports: &[u16]) -> Prober {
-    stepping_prober(&[]).for_site(vec![NAME.into()], ports.to_vec())
+    stepping_prober(&[]).for_site(vec![NAME.into()], Some(ports.to_vec()))
 }
 
 /// A web server whose default site works, and whose published site has this `status`.
@@ -29,12 +29,17 @@ async fn check_of_another_port_fails_once_the_visitors_ports_have_closed() {
     let mut prober = site_prober(&ports);
     let briefly_open = site_prober(&ports);
     assert_eq!([prober.probe(&app).await, briefly_open.probe(&guessing).await], [Ok(()), Ok(())]);
+    let edited = |ports: &[u16]| prober.for_site(vec![NAME.into()], Some(ports.to_vec()));
+    assert_eq!(edited(&ports[..1]).probe(&app).await, Ok(()), "only a CDN may have the new port");
 
     drop(front);
     let reason = prober.probe(&app).await.unwrap_err();
     assert!(reason.starts_with("the web server refuses connections at port"), "{reason}");
-    assert_eq!(prober.for_site(Vec::new(), ports.into()).probe(&app).await, Ok(()), "a backend has no visitors");
+    assert_eq!(prober.for_site(Vec::new(), Some(ports.into())).probe(&app).await, Ok(()), "a backend has no visitors");
 
+    assert!(edited(&ports[1..]).probe(&app).await.is_err(), "an edit of `port` repairs nothing");
+    assert!(edited(&[]).probe(&guessing).await.is_err(), "nor does another kind of check");
+    assert_eq!(edited(&[]).probe(&app).await, Ok(()), "`port` says that it is no website");
     assert_eq!(briefly_open.probe(&guessing).await, Ok(()), "it may have been certbot's port");
     assert!(prober.probe(&guessing).await.unwrap_err().ends_with("set `port`"));
 

@@ -31,10 +31,10 @@ impl Node {
         all.into_iter().filter(|(of, _)| of == app).map(|(_, name)| name).collect()
     }
 
-    /// The ports at which visitors ask this node for `app`, if it is a website that gets test visits.
-    pub fn visitor_ports(&self, app: &App) -> Vec<u16> {
+    /// The ports at which visitors ask this node for `app`, if it is a website. `None` if test visits are turned off.
+    pub fn visitor_ports(&self, app: &App) -> Option<Vec<u16>> {
         let address = self.known.membership.identity().address.ip();
-        if self.known.settings.test_visits { website_ports(app, address) } else { Vec::new() }
+        self.known.settings.test_visits.then(|| website_ports(app, address))
     }
 
     /// A snapshot of what this node knows and does.

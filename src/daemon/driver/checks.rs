@@ -98,7 +98,7 @@ fn prepare_trial(path: &Path, name: &AppName, mut names: Vec<String>, tls: Arc<T
 
     names.extend(config.published_names(app));
     let address = config.node.advertise.unwrap_or(config.node.bind).ip();
-    let ports = if config.cluster.test_visits { website_ports(app, address) } else { Vec::new() };
+    let ports = config.cluster.test_visits.then(|| website_ports(app, address));
     Ok((prober.for_site(names, ports), app.clone()))
 }
 

@@ -31,7 +31,7 @@ pub(super) async fn warnings(config: &Config) -> Vec<String> {
     let mut asking = JoinSet::new();
     for (place, app) in asked.enumerate() {
         let names = config.published_names(app);
-        let prober = prober.for_site(names.clone(), Vec::new());
+        let prober = prober.for_site(names.clone(), None);
         let app = app.clone();
         asking.spawn(async move {
             let Check::Http(check) = &app.check else { return None };

@@ -168,7 +168,7 @@ fn certificates(status: &Status, now: Wall) -> Vec<ProblemStatus> {
     let findings = servers.into_iter().map(|((handler, app, host, has_ended, day), servers)| {
         let servers = list(&servers, 5);
         let loss = match app {
-            Some(app) => format!("browsers refuse {app} on {servers}"),
+            Some(app) => format!("clients that verify it refuse {app} on {servers}"),
             None => format!("{} cannot reach it from {servers}", handler.as_deref().unwrap_or_default()),
         };
         let text = match has_ended {
@@ -517,7 +517,7 @@ mod tests {
         assert_eq!(
             texts,
             [
-                "the certificate of www.example.org ends on 2026-02-09 (in 8 days). After that, browsers refuse www on web1 and web2",
+                "the certificate of www.example.org ends on 2026-02-09 (in 8 days). After that, clients that verify it refuse www on web1 and web2",
                 "the certificate of www.example.org ends on 2026-02-09 (in 8 days). After that, dns cannot reach it from web1",
             ]
         );

@@ -54,7 +54,7 @@ impl Assessment<'_> {
             let until = until.rfc3339()[.."2026-01-31T12:00".len()].replace('T', " ");
             format!(
                 "A certificate {expires} for {changed}. The certificate of {host} on {server} {is} valid until {until} UTC, \
-                 and browsers refuse it after that. Renew it, and reload the server that uses it."
+                 and clients that verify it refuse it after that. Renew it, and reload the server that uses it."
             )
         } else if remaining.is_empty() {
             format!("All clear: no certificate expires soon for {changed}.")

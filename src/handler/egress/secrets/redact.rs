@@ -405,7 +405,6 @@ mod tests {
 
     #[test]
     fn overlapping_secrets_are_redacted_as_one() {
-        assert_eq!(cut_at_start(b"74%2Dhorse and more", &needles), 10, "the cut goes through an escape");
         let needles = ["abcdabcdabcd", "dabcdxyz"].map(|secret| Arc::new(Needles::new(secret.as_bytes())));
         let clean = |text: &str| String::from_utf8(without(text.as_bytes(), &needles).unwrap()).unwrap();
         assert_eq!(clean("-abcdabcdabcdabcdxyz-dabcdxyz"), "-[secret]-[secret]");
@@ -417,6 +416,7 @@ mod tests {
         let needles = [Arc::new(Needles::new(b"correct-horse"))];
         assert_eq!(cut_at_start(b"t-horse and more", &needles), 7);
         assert_eq!(cut_at_start(b"%2Dhorse and more", &needles), 8);
+        assert_eq!(cut_at_start(b"74%2Dhorse and more", &needles), 10, "the cut goes through an escape");
         assert_eq!(cut_at_start(b"rse and more", &needles), 0, "the fragment is too short");
         assert_eq!(cut_at_start(b"horses", &needles), 5);
         assert_eq!(cut_at_start(b"", &needles), 0);
