@@ -71,7 +71,11 @@ impl<'a> AccessRules<'a> {
     pub(super) fn of_file(&self, path: &Path, theirs: &Access, old: Option<&Access>) -> Access {
         let Some(old) = old else { return self.of_new_file(path, theirs) };
 
-        let is_wider = old.mode & !self.with_protection(path, theirs).mode & OTHERS != 0;
+        // The group of an action's secret may be the daemon's, and the operator may just have closed it on the source.
+        let is_of_action = self.secrets.contains(path) && !self.required.contains(path);
+        let has_other_readers =
+            is_of_action && old.mode & GROUP != 0 && (theirs.mode & GROUP == 0 || old.group != theirs.group);
+        let is_wider = has_other_readers || old.mode & !self.with_protection(path, theirs).mode & OTHERS != 0;
         let cannot_run = theirs.mode & !old.mode & EXECUTABLE != 0;
         let is_unreadable = self.newly_required.contains(path) && self.is_denied(path);
         if is_wider || cannot_run || is_unreadable { self.of_new_file(path, theirs) } else { old.clone() }

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use anyhow::ensure;
 use picored_core::config::{Config, Handler};
 use picored_core::types::name::AppName;
-use picored_core::types::status::{HandlerStatus, MemberStatus, Status};
+use picored_core::types::status::{AbsentHandler, HandlerStatus, MemberStatus, Status};
 
 use super::activate::running;
 use super::plan::Plan;
@@ -32,6 +32,17 @@ pub(super) fn refuse_abandoned(plan: &Plan, status: &Status) -> anyhow::Result<(
                 name = handler.name
             );
         }
+
+        // A running server may have missed the push that removed the handler here.
+        for AbsentHandler { name, nodes } in &status.absent_handlers {
+            let Some(name) = name else { continue };
+            ensure!(
+                !is_abandoned(name, app, &remaining, plan, status),
+                "the handler {name} still runs on {}, and would shrink its record for good if the servers lose the \
+                 application {app} one by one. First remove that handler there",
+                nodes.join(", ")
+            );
+        }
     }
     Ok(())
 }
@@ -51,7 +62,7 @@ fn is_abandoned(name: &str, app: &AppName, remaining: &BTreeSet<AppName>, plan: 
     let written: BTreeSet<_> = successors.iter().flat_map(|handler| handler.written_names()).collect();
 
     let Some(old) = plan.before.handlers.iter().find(|handler| handler.name.as_str() == name) else {
-        // On the source, the section is deleted already, and only the daemon knows what it has written.
+        // Here the section is deleted already, and only the daemon knows what it has written.
         let receipts =
             status.receipts.iter().filter(|it| it.handler.as_deref() == Some(name) && it.app == app.as_str());
         return receipts.flat_map(|receipt| &receipt.records).any(|record| !written.contains(&record.to_lowercase()));

@@ -3,10 +3,8 @@
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::path::{Path, PathBuf};
 
 use anyhow::{bail, ensure};
-use picored_core::config::shared::LOCAL_DROP_IN;
 use picored_core::config::shared::is_identity_key;
 use picored_core::config::{App, Check, CheckProtocol, Config, ConfigFile, MAX_SEEDS};
 use picored_core::types::quoting::toml_list;
@@ -27,13 +25,8 @@ pub(super) fn left_behind(file: &ConfigFile, here: &Config) -> Option<String> {
         is_identity_key(key) || is_moved(key) || key[..] == ["cluster", "seeds"] || key[2.min(key.len())..] == ["name"]
     };
     let lost: Vec<_> = file.keys().into_iter().filter(|key| !is_replaced(key)).map(|key| key.join(".")).collect();
-    (!lost.is_empty()).then(|| {
-        format!(
-            "{} is not copied, because it has this server's own name or addresses. It also sets {}",
-            file.name,
-            lost.join(", ")
-        )
-    })
+    (!lost.is_empty())
+        .then(|| format!("{} is not copied, because it is this server's own. It sets {}", file.name, lost.join(", ")))
 }
 
 /// The applications for which one of the `files` sets `publish`.
@@ -44,13 +37,6 @@ pub(super) fn apps_with_publish(files: &[ConfigFile]) -> BTreeSet<String> {
         _ => None,
     })
     .collect()
-}
-
-/// A path in `directory` that no copied file has.
-pub(super) fn free_path(directory: &Path, copied: &[PathBuf]) -> PathBuf {
-    let numbered = (2..).map(|number: u32| format!("local-{number}.toml"));
-    let mut paths = ["local.toml".to_owned()].into_iter().chain(numbered).map(|name| directory.join(name));
-    paths.find(|path| !copied.contains(path)).expect("there are more names than files")
 }
 
 /// The drop-in that turns the `shared` files into the new server's config. `here` is this server's config.
@@ -105,7 +91,7 @@ pub(super) fn text(
     for app in apps {
         let mut heading = format!("\n[[app]]\nname = \"{}\"", app.name);
         if args.backup {
-            heading += &format!("\npriority = {}", backup_priority(app, shared)?);
+            heading += &format!("\npriority = {}", backup_priority(app));
         }
 
         // A section that takes its addresses from the others does so on the new server too.
@@ -126,7 +112,7 @@ pub(super) fn text(
             }
             false => Some(args.address),
         };
-        if shared.iter().any(sets_it) && !final_files(shared).iter().any(sets_it) {
+        if shared.iter().any(sets_it) {
             let target = new.and_then(|new| moved_to(&app.check, new));
             lines.extend(target.map(|target| format!("check = {{ {kind} = {} }}", toml_string(&target))));
         }
@@ -140,27 +126,10 @@ fn is_restriction(bound: IpAddr, new: IpAddr) -> bool {
     !bound.is_unspecified() && !would_send_from_another(bound, new)
 }
 
-/// The `shared` files that the new drop-in cannot override. Only `local.toml` overrides other drop-ins, and a copied file may
-/// have taken that name.
-fn final_files(shared: &[ConfigFile]) -> &[ConfigFile] {
-    let is_name_taken = shared[1..].iter().any(|file| Path::new(&file.name).ends_with(LOCAL_DROP_IN));
-    if is_name_taken { &shared[1..] } else { &[] }
-}
-
 /// The priority after this server's. The validation of the new config refuses one that is too large.
-fn backup_priority(app: &App, shared: &[ConfigFile]) -> anyhow::Result<u16> {
-    for file in final_files(shared) {
-        ensure!(
-            file.keys().iter().all(|key| key[..] != ["app", app.name.as_str(), "priority"]),
-            "--backup: the new server would copy the `priority` of {} from {}: move that line to {}",
-            app.name,
-            file.name,
-            shared[0].name
-        );
-    }
-
+fn backup_priority(app: &App) -> u16 {
     let own = app.selection.inherited_priority.unwrap_or(app.selection.priority);
-    Ok(u16::from(own) + 1)
+    u16::from(own) + 1
 }
 
 /// The key and the address of a check that connects to an address.

@@ -16,7 +16,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{Context, ensure};
-use picored_core::config::shared::is_per_server;
+use picored_core::config::shared::{LOCAL_DROP_IN, is_per_server};
 use picored_core::config::{Config, ConfigFile};
 use picored_core::types::name::{AppName, NodeName};
 
@@ -83,6 +83,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let here = sources.config()?;
     let with_publish = drop_in::apps_with_publish(&sources.files);
     let standby_path = standby::path(&main);
+    let own_path = DropIns::directory_of(&main).join(LOCAL_DROP_IN);
     let (mut paths, mut shared) = (Vec::new(), Vec::new());
     for (path, file) in sources.paths.into_iter().zip(sources.files) {
         ensure!(
@@ -92,7 +93,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
             args.address,
             path.display()
         );
-        if path != main && is_per_server(&file) {
+        if path == own_path || (path != main && is_per_server(&file)) {
             // Warn at once, because this may explain an error below.
             output::warn(drop_in::left_behind(&file, &here).as_slice());
         } else if !args.refuse_connections && refusal::is_in(&file, &here) {
@@ -102,7 +103,6 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
             shared.push(file);
         }
     }
-    let own_path = drop_in::free_path(&DropIns::directory_of(&main), &paths);
     let mut warnings = Vec::new();
     let own_text = drop_in::text(args, &here, &shared, &with_publish, &mut warnings)?;
     let has_refusal = shared.iter().any(|file| refusal::is_in(file, &here));

@@ -55,12 +55,19 @@ fn script_sets_up_a_server_and_shows_no_secret() {
     picored::storage::state_dir::create_key_file(&token, &[9; 32]).unwrap();
     let config = site.config(&format!("{}# hunter2\n", site.good()));
     fs::create_dir(site.at("picored.d")).unwrap();
-    fs::write(site.at("picored.d/local.toml"), format!("[secrets]\napi = {{ file = {token:?} }}")).unwrap();
+    fs::write(site.at("picored.d/secrets.toml"), format!("[secrets]\napi = {{ file = {token:?} }}")).unwrap();
+    let own_token = site.at("own-token");
+    picored::storage::state_dir::create_key_file(&own_token, &[8; 32]).unwrap();
+    fs::write(site.at("picored.d/local.toml"), format!("secrets.own.file = {own_token:?}")).unwrap();
     fs::write(site.at("picored.d/own.toml"), "[node]\nname = \"first\"\ntags = { zone = \"fra\" }").unwrap();
 
     let (script, warnings) = join_script(&config, &["127.0.0.4", "--name", "web4"]);
     assert!(warnings.contains("own.toml is not copied") && warnings.contains("sets node.tags.zone\n"), "{warnings}");
-    assert!(warnings.contains("the daemon cannot be asked") && warnings.lines().count() == 2, "{warnings}");
+    assert!(
+        warnings.contains("local.toml is not copied") && warnings.contains("sets secrets.own.file\n"),
+        "{warnings}"
+    );
+    assert!(warnings.contains("the daemon cannot be asked") && warnings.lines().count() == 3, "{warnings}");
     for secret in [fs::read_to_string(&token).unwrap(), fs::read_to_string(site.at("key")).unwrap(), "hunter2".into()] {
         assert!(!script.contains(secret.trim()), "{script}");
     }
@@ -69,13 +76,13 @@ fn script_sets_up_a_server_and_shows_no_secret() {
     assert!(output.status.success() && said.starts_with("ok: node web4 of cluster example"), "{script}\n{output:?}");
     assert!(said.contains("127.0.0.4 has not joined yet"), "{said}");
     let there = |name: &str| new.path().join(site.at(name).strip_prefix("/").unwrap());
-    for name in ["picored.toml", "picored.d/local.toml", "key", "it's a $token", "ok.wasm"] {
+    for name in ["picored.toml", "picored.d/secrets.toml", "key", "it's a $token", "ok.wasm"] {
         assert_eq!(fs::read(there(name)).unwrap(), fs::read(site.at(name)).unwrap(), "{name}");
     }
     assert_eq!(fs::metadata(there("key")).unwrap().permissions().mode() & 0o777, 0o600);
-    assert!(!there("picored.d/own.toml").exists());
+    assert!(!there("picored.d/own.toml").exists() && !there("own-token").exists());
     assert_eq!(
-        fs::read_to_string(there("picored.d/local-2.toml")).unwrap(),
+        fs::read_to_string(there("picored.d/local.toml")).unwrap(),
         "[node]\nname = \"web4\"\nbind = \"127.0.0.4:7946\"\nadvertise = \"127.0.0.4:7946\"\n\n\
          [cluster]\nseeds = [\"127.0.0.1:7946\", \"127.0.0.2:7946\", \"127.0.0.3:7946\"]\n\n\
          [[app]]\nname = \"www\"\npublish = [\"127.0.0.4\"]\n"
@@ -90,7 +97,7 @@ fn script_sets_up_a_server_and_shows_no_secret() {
     let again = run(&other, &site, new.path());
     let said = String::from_utf8_lossy(&again.stderr);
     assert!(!again.status.success() && said.starts_with("nothing was copied") && said.lines().count() == 1, "{said}");
-    assert!(said.contains("local-2.toml") && !there("ok.wasm").exists(), "{said}");
+    assert!(said.contains("local.toml") && !there("ok.wasm").exists(), "{said}");
 
     fs::remove_file(there("picored.toml")).unwrap();
     fs::write(there("key"), "another").unwrap();
@@ -278,7 +285,7 @@ fn script_that_was_saved_through_a_terminal_stops_and_says_why() {
 fn new_server_gets_seeds_whichever_file_has_them() {
     let site = Site::new();
     let config = site.config(&site.good().replace("\"127.0.0.2:7946\", \"127.0.0.3:7946\"", ""));
-    let (drop_in, arguments) = (site.at("picored.d/local.toml"), ["127.0.0.4", "--name", "web4"]);
+    let (drop_in, arguments) = (site.at("picored.d/seeds.toml"), ["127.0.0.4", "--name", "web4"]);
     fs::create_dir(site.at("picored.d")).unwrap();
     fs::write(&drop_in, "node.name = \"web2\"\ncluster.seeds = [\"127.0.0.2\"]").unwrap();
     assert!(join_script(&config, &arguments).0.contains("seeds = [\"127.0.0.1:7946\", \"127.0.0.2:7946\"]"));
@@ -286,7 +293,7 @@ fn new_server_gets_seeds_whichever_file_has_them() {
     assert!(!join_script(&config, &arguments).0.contains("seeds ="), "the copied drop-in has them");
     fs::write(&drop_in, "cluster.seeds = []").unwrap();
     let error = complaint(1, &[&["join-script", "--config", &config], &arguments[..]].concat());
-    assert!(error.contains("local.toml leaves the new server without a seed"), "{error}");
+    assert!(error.contains("seeds.toml leaves the new server without a seed"), "{error}");
 }
 
 #[test]
@@ -363,6 +370,5 @@ fn backup_ranks_after_this_server_in_each_application() {
     assert!(join_script(&config, &arguments).0.contains("name = \"shop\"\npriority = 4"));
 
     fs::write(site.at("picored.d/local.toml"), "").unwrap();
-    let error = complaint(1, &[&["join-script", "--config", &config], &arguments[..]].concat());
-    assert!(error.contains("shop.toml: move that line to"), "{error}");
+    assert!(join_script(&config, &arguments).0.contains("name = \"shop\"\npriority = 4"));
 }

@@ -174,6 +174,11 @@ fn secret_of_an_action_is_closed_to_the_daemon_until_a_handler_uses_it() {
     pair.write("web1", "picored.d/alerts.toml", &pager("ops", "deploy"));
     pair.push(&[]);
     assert_eq!(pair.access("picored/deploy"), (0, DAEMON, 0o640));
+
+    fs::remove_file(pair.at("web1", "picored.d/alerts.toml")).unwrap();
+    chmod(&pair.write("web1", "picored/deploy", "the-next-token-of-an-action"), 0o600);
+    pair.push(&[]);
+    assert_eq!(pair.access("picored/deploy"), (0, DAEMON, 0o600));
 }
 
 #[test]

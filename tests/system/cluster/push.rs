@@ -8,6 +8,7 @@ use picored_testkit::chat::Chat;
 use picored_testkit::node::{holds, program};
 use picored_testkit::powerdns::{self, Kind, Server};
 use picored_testkit::site::{Setup, Site, free_address};
+use picored_testkit::wait::found;
 use picored_testkit::website::{Answer, Website};
 use tokio::process::Command;
 
@@ -113,4 +114,11 @@ async fn application_is_removed_only_if_its_record_is_not_left_to_shrink() {
 
     let on_the_source = push(&site, &bare, &bare, &["--dry-run"]).await.unwrap();
     assert!(on_the_source.contains("Use two pushes"), "{on_the_source}");
+
+    // n2 misses the first push.
+    let without_handler = with_app("www");
+    assert_eq!(push(&site, &without_handler, &running, &[]).await, None);
+    let refusal = async || push(&site, &bare, &without_handler, &["--dry-run"]).await;
+    let error = site.until("the second push is refused", found(refusal)).await;
+    assert!(error.contains("the handler dns still runs on n2"), "{error}");
 }
