@@ -71,7 +71,7 @@ class PushSite:
         self.computer.run(f"ssh {server.name} picored help push.sh > picored-push", USER)
 
     def upgrade(self) -> None:
-        """Each mix of the releases gets a push, and then lasts longer than a server needs to warn of a config that was left behind."""
+        """Each mix of the releases gets a push, and then lasts long enough for a warning about `drift`."""
         sources = {self.web1.name: self.web1, self.web2.name: self.web3}
         with self.undisturbed():
             for number, server in enumerate(self.servers):

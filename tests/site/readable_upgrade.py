@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Upgrades both scripts of an earlier release with the documented commands, while saved pages are on and Gitea has a visitor.
+"""Upgrades both scripts of an earlier release as documented, while saved pages are on and Gitea has a visitor.
 
 Usage: PICORED=target/debug/picored tests/site/readable_upgrade.py
 """
