@@ -30,7 +30,7 @@ async fn nginx_is_checked_over_sockets_proxy_protocol_and_http2() {
     let site = Site::new();
     let [proxied, h2c, h2, https, plain] = [(); 5].map(|()| free_address("127.0.70.1"));
     let (socket, proxied_socket) = (site.path("web.sock"), site.path("proxied.sock"));
-    fs::write(site.path("large"), "a".repeat(60_000) + "Fatal error" + &"b".repeat(100_000) + "beyond").unwrap();
+    fs::write(site.path("large"), "a".repeat(160_000) + "Fatal error" + &"b".repeat(400_000) + "beyond").unwrap();
     let servers = format!(
         "server {{ listen unix:{}; listen unix:{} proxy_protocol; listen {proxied} proxy_protocol;
            listen {h2c} http2; listen {h2} ssl http2; listen {https} ssl; listen {plain};
