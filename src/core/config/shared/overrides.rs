@@ -172,6 +172,6 @@ mod tests {
     fn own_handler_hides_even_a_key_that_it_lacks() {
         let section = "[[handler]]\nprovider = 'ntfy'\n";
         let found = warnings([section, section, ""], [&format!("{section}timeout = '5s'"), section, ""]);
-        assert!(found.len() == 1 && found[0].starts_with("the edit of handler ntfy in main.toml"), "{found:?}");
+        assert!(found.len() == 1 && found[0].starts_with("the edit of handler notify in main.toml"), "{found:?}");
     }
 }
