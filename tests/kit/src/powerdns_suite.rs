@@ -167,8 +167,8 @@ pub async fn the_longest_wait_is_the_longest_that_it_can_ask_for(component: Comp
 pub async fn what_would_allow_a_refused_call_is_told_whole(component: Component) {
     let loaded = component.load("http://127.0.0.1:1", &[("server", "second")]).await;
     let text = permanent(run(&loaded, cluster(&["192.0.2.1"], &[])).await);
-    let advice = "paths = [\"/api/v1/servers/second/zones/example.org.\"], allow_private = [\"127.0.0.1/32\"], \
-                  auth = { scheme = \"header\", header = \"x-api-key\", secret = \"key\" }";
+    let advice = "`paths = [\"/api/v1/servers/second/zones/example.org.\"]` `allow_private = [\"127.0.0.1/32\"]` \
+                  `auth = { scheme = \"header\", header = \"x-api-key\", secret = \"key\" }`";
     assert!(text.ends_with(advice), "{text}");
 }
 
