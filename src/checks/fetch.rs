@@ -44,7 +44,7 @@ impl Prober {
         self.fetch_within(app, check, reading, app.timeout.max(MIN_TIMEOUT), Duration::ZERO).await
     }
 
-    /// Sends `check` within `limit`, of which earlier requests have `used` a part.
+    /// Sends `check` with the timeout `limit`, minus the time that earlier requests have `used`.
     pub(super) async fn fetch_within(
         &self,
         app: &App,

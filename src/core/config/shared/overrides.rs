@@ -36,7 +36,7 @@ pub struct IgnoredEdit {
 }
 
 impl Overrides {
-    /// The overrides among `files`, of which the first is the main file.
+    /// Finds the overrides in `files`. The main file must come first.
     pub fn new<'f>(files: impl IntoIterator<Item = &'f ConfigFile>) -> Self {
         let mut files: Vec<_> = files.into_iter().collect();
         let Some((main, drop_ins)) = files.split_first_mut() else { return Self::default() };
